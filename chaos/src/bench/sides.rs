@@ -287,4 +287,11 @@ mod tests {
             assert_eq!(felt.len(), many, "{felt:?}");
         }
     }
+
+    #[test]
+    fn a_service_that_is_felt_only_while_it_hangs_is_told() {
+        // Hangs and deaths by turns: just half of all rows.
+        let rows = [40, 20, 40, 20].map(|took| ("redis", seen((20, 0)), seen((took, 0))));
+        assert_eq!(felt(&rows).len(), QUANTILES.len());
+    }
 }

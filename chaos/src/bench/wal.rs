@@ -10,6 +10,7 @@
 //!
 //! Deliberately absent: Raft, network, state.
 
+use super::median;
 use crate::cluster;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Map, Value, json};
@@ -111,21 +112,15 @@ fn tell(out: &mut Map<String, Value>, groups: u32, clients: u32, rounds: &[[Valu
     let round = |value: f64| json!((value * 100.0).round() / 100.0);
     for (i, kind) in ["shared", "alone"].into_iter().enumerate() {
         for name in FIGURES {
-            let value = median(rounds.iter().map(|pair| figure(&pair[i], name)));
+            let value = median(rounds.iter().map(|pair| figure(&pair[i], name))).unwrap_or(f64::NAN);
             out.insert(format!("g{groups}_c{clients}_{kind}_{name}"), round(value));
         }
     }
     let ratio = |pair: &[Value; 2]| figure(&pair[0], "records_per_s") / figure(&pair[1], "records_per_s");
-    let ratio = median(rounds.iter().map(ratio));
+    let ratio = median(rounds.iter().map(ratio)).unwrap_or(f64::NAN);
     out.insert(format!("ratio_g{groups}_c{clients}"), round(ratio));
     let rate = |kind: &str| out.get(&format!("g{groups}_c{clients}_{kind}_records_per_s")).cloned();
     tracing::info!(groups, clients, shared = ?rate("shared"), alone = ?rate("alone"), ratio, "measured");
-}
-
-fn median(values: impl Iterator<Item = f64>) -> f64 {
-    let mut values: Vec<f64> = values.collect();
-    values.sort_by(f64::total_cmp);
-    values.get(values.len() / 2).copied().unwrap_or(f64::NAN)
 }
 
 #[cfg(test)]
