@@ -18,6 +18,7 @@ use async_trait::async_trait;
 use futures_util::{StreamExt, TryStreamExt, future::try_join_all, stream};
 use news::{News, Version};
 use parking_lot::Mutex;
+use rustls::ClientConfig;
 use scylla::{
     client::{execution_profile::ExecutionProfile, session::Session, session_builder::SessionBuilder},
     policies::speculative_execution::SimpleSpeculativeExecutionPolicy,
@@ -83,6 +84,7 @@ struct Ready {
 
 pub(crate) struct Cql {
     to: Where,
+    tls: Option<Arc<ClientConfig>>,
     /// What was read a moment ago.
     shelf: Arc<Shelf>,
     ready: tokio::sync::Mutex<(Option<Arc<Ready>>, Option<(Instant, Failed)>)>,
@@ -90,9 +92,11 @@ pub(crate) struct Cql {
 
 impl Cql {
     pub(crate) fn new(url: &str) -> Result<Cql, Failed> {
-        let wrong = || Failed("an address is cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?replicas=3]".into());
+        const SHAPE: &str = "an address is cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?replicas=3][&ca=FILE]";
+        let to = parse(url).ok_or_else(|| Failed(SHAPE.into()))?;
         Ok(Cql {
-            to: parse(url).ok_or_else(wrong)?,
+            tls: to.ca.as_deref().map(address::tls).transpose()?,
+            to,
             shelf: Arc::default(),
             ready: tokio::sync::Mutex::default(),
         })
@@ -109,7 +113,7 @@ impl Cql {
         {
             return Err(why.clone());
         }
-        match Ready::open(&self.to).await {
+        match Ready::open(&self.to, self.tls.clone()).await {
             Ok(ready) => {
                 let ready = Arc::new(ready);
                 held.0 = Some(ready.clone());
@@ -124,7 +128,7 @@ impl Cql {
 }
 
 impl Ready {
-    async fn open(to: &Where) -> Result<Ready, Failed> {
+    async fn open(to: &Where, tls: Option<Arc<ClientConfig>>) -> Result<Ready, Failed> {
         // A node that died a moment ago is still asked by the others: then another of them is asked, too.
         let elsewhere = SimpleSpeculativeExecutionPolicy {
             max_retry_count: 2,
@@ -136,6 +140,7 @@ impl Ready {
             .build();
         let mut builder = SessionBuilder::new()
             .known_nodes(&to.nodes)
+            .tls_context(tls)
             .connection_timeout(PATIENCE)
             .keepalive_interval(ALIVE)
             .keepalive_timeout(ALIVE)

@@ -126,10 +126,11 @@ impl Archive {
         Ok(Archive::over(store, false, renewals))
     }
 
-    /// One that all nodes share: `cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?replicas=3]`. It need not be there yet.
+    /// One that all nodes share: `cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?replicas=3][&ca=FILE]`. It need not be there yet.
+    /// With `ca` it is spoken to by TLS: the file has its authorities, as PEM.
     ///
     /// # Errors
-    /// When that is no such address.
+    /// When that is no such address, or no such file.
     pub fn cql(url: &str) -> Result<Archive, Failed> {
         let store = Arc::new(cql::Cql::new(url)?);
         Ok(Archive::over(store, true, Arc::default()))

@@ -183,11 +183,16 @@ async fn cassandra_keeps_an_archive_also_with_one_of_three_nodes_dead() {
     let cassandra = Service::start(
         "cassandra",
         dir.path(),
-        &[("CASSANDRA_NODES", "3"), ("CASSANDRA_DURABLE", "0")],
+        &[
+            ("CASSANDRA_NODES", "3"),
+            ("CASSANDRA_DURABLE", "0"),
+            ("CASSANDRA_TLS", "1"),
+        ],
     );
-    let open = |keyspace: &str| Archive::cql(&format!("cql://{}/{keyspace}", cassandra.says("CQL"))).unwrap();
+    let (hosts, ca) = (cassandra.says("CQL"), cassandra.says("CQL_CA"));
+    let open = |keyspace: &str| Archive::cql(&format!("cql://{hosts}/{keyspace}?ca={ca}")).unwrap();
     check(&open("whole")).await;
-    let hosts = cassandra.says("CQL");
+    strangers_are_not_spoken_to(hosts, dir.path()).await;
     let node = hosts.split(',').next().unwrap();
     crate::cql::schema::tests::check(node).await;
     empty_days_are_forgotten(node, &open("whole")).await;
@@ -208,6 +213,15 @@ async fn cassandra_keeps_an_archive_also_with_one_of_three_nodes_dead() {
     assert_eq!(&*soon(until, newest).await[0].auction, "late");
     let events = soon(until, async || hurt.events("late", 0, 9).await).await;
     assert_eq!(events.len(), 3);
+}
+
+/// These nodes would answer without TLS, too.
+async fn strangers_are_not_spoken_to(hosts: &str, dir: &Path) {
+    let (other, ca) = (rcgen::generate_simple_self_signed([]).unwrap(), dir.join("other.pem"));
+    std::fs::write(&ca, other.cert.pem()).unwrap();
+    let archive = Archive::cql(&format!("cql://{hosts}/whole?ca={}", ca.display())).unwrap();
+    let why = archive.card("a001").await.unwrap_err();
+    assert!(why.0.contains("UnknownIssuer"), "{why}");
 }
 
 /// Whoever looks for what is live finds an empty day of long ago once, and then nobody reads it again.
