@@ -6,13 +6,14 @@
 pub(crate) mod browser;
 pub(crate) mod liar;
 pub(crate) mod oidc;
+mod ports;
 pub(crate) mod s3;
 #[path = "../../../.ci/services/service.rs"]
 pub(crate) mod service;
 
 use client::media::{HttpSignal, Publisher, PublisherOptions};
 use client::{Api, ApiOptions, Role, Session, wire::NewAuction};
-use std::net::{TcpListener, UdpSocket};
+use ports::Ports;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
@@ -59,22 +60,7 @@ pub(crate) struct Cluster {
     /// More of the nodes' environment.
     environment: Vec<(String, String)>,
     dir: tempfile::TempDir,
-}
-
-fn free_ports(n: usize) -> Vec<u16> {
-    let mut held = Vec::new();
-    while held.len() < n {
-        let port = rand::random_range(20_000..32_000);
-        let taken = held.iter().any(|(p, _, _)| *p == port);
-        if let (false, Ok(tcp), Ok(udp)) = (
-            taken,
-            TcpListener::bind(("127.0.0.1", port)),
-            UdpSocket::bind(("127.0.0.1", port)),
-        ) {
-            held.push((port, tcp, udp));
-        }
-    }
-    held.into_iter().map(|(port, _, _)| port).collect()
+    ports: Ports,
 }
 
 /// An environment, to be kept.
@@ -134,7 +120,8 @@ impl Cluster {
             .filter(|line| !line.starts_with("media."))
             .map(|line| format!("{line}\n"))
             .collect();
-        let ports = free_ports(12);
+        let mut block = Ports::claim();
+        let ports = block.take(12);
         let founders: Vec<String> = NODES
             .iter()
             .enumerate()
@@ -171,6 +158,7 @@ impl Cluster {
             preload: None,
             environment: Vec::new(),
             dir,
+            ports: block,
         }
     }
 
@@ -186,6 +174,7 @@ impl Cluster {
             preload: None,
             environment: owned(environment),
             dir: tempfile::tempdir().unwrap(),
+            ports: Ports::claim(),
         };
         cluster.add(1, "a", &format!("shards = {SHARDS}"), more);
         cluster.start_all().await;
@@ -206,7 +195,7 @@ impl Cluster {
 
     /// Writes the settings of one more node; `cluster`: how it comes to have one.
     fn add(&mut self, id: u64, zone: &str, cluster: &str, more: &str) {
-        let ports = free_ports(4);
+        let ports = self.ports.take(4);
         let home = self.dir.path().join(format!("node{id}"));
         std::fs::create_dir_all(&home).unwrap();
         let settings = home.join("node.toml");
@@ -248,7 +237,7 @@ impl Cluster {
 
     /// Gives a node that doesn't run other ports, as if it had moved to another machine.
     pub(crate) fn relocate(&mut self, place: usize) {
-        let ports = free_ports(2);
+        let ports = self.ports.take(2);
         let node = &mut self.nodes[place];
         let (http, grpc) = (format!("127.0.0.1:{}", ports[0]), format!("127.0.0.1:{}", ports[1]));
         let text = std::fs::read_to_string(&node.settings).unwrap();
