@@ -76,6 +76,7 @@ impl Archivist {
     /// Has one task for each shard that is to be archived from here, as long as it lives.
     pub(crate) async fn run(self) {
         let mut tasks = JoinSet::new();
+        tasks.spawn(self.archive.clone().look_after());
         let mut running: BTreeMap<ShardId, AbortHandle> = BTreeMap::new();
         let mut changes = self.host.leadership_changes();
         loop {

@@ -29,8 +29,14 @@ use async_trait::async_trait;
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use std::{path::Path, sync::Arc};
-use tokio::sync::watch;
+use std::{path::Path, sync::Arc, time::Duration};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
+
+/// After a failure so long without a question, nobody is trying again: whoever does has failed again by then.
+const UNASKED: Duration = Duration::from_secs(5);
 
 /// The archive gives no answer; it may later.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -109,8 +115,8 @@ trait Store: Send + Sync + 'static {
 pub struct Archive {
     store: Arc<dyn Store>,
     shared: bool,
-    /// Why it gave no answer when it was asked last.
-    ails: Arc<Mutex<Option<Failed>>>,
+    /// Why it gave no answer when it was asked last, and when that was.
+    ails: Arc<Mutex<Option<(Failed, Instant)>>>,
     /// How often it may have lost what it had taken.
     renewals: Arc<watch::Sender<u64>>,
 }
@@ -153,7 +159,7 @@ impl Archive {
 
     /// Passes an answer on, and remembers whether there was one.
     fn heard<T>(&self, answer: Result<T, Failed>) -> Result<T, Failed> {
-        *self.ails.lock() = answer.as_ref().err().cloned();
+        *self.ails.lock() = answer.as_ref().err().map(|why| (why.clone(), Instant::now()));
         answer
     }
 
@@ -161,8 +167,20 @@ impl Archive {
     #[must_use]
     pub fn ails(&self) -> Option<String> {
         let ails = self.ails.lock();
-        let why = ails.as_ref()?;
+        let (why, _) = ails.as_ref()?;
         Some(format!("{why}: nobody can search, and what happens is archived later"))
+    }
+
+    /// Keeps `ails` true to life, for ever: whoever failed last may never ask again (a search, a leader that has handed over since).
+    pub async fn look_after(self) {
+        loop {
+            sleep(UNASKED).await;
+            let is_old = self.ails.lock().as_ref().is_some_and(|(_, at)| at.elapsed() >= UNASKED);
+            if is_old {
+                // Any question will do: how it ends is remembered.
+                let _ = self.offset(0).await;
+            }
+        }
     }
 
     /// All nodes write to the same one: then a shard's leader does it for all.

@@ -177,6 +177,21 @@ async fn a_folder_keeps_an_archive() {
     assert!(Archive::embedded(dir.path()).is_err(), "one process at a time");
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_archive_that_is_back_isn_t_missed_though_nobody_asks() {
+    let dir = tempfile::tempdir().unwrap();
+    let archive = Archive::embedded(dir.path()).unwrap();
+    tokio::spawn(archive.clone().look_after());
+    // A full disk can be read: that says nothing while somebody's writes keep failing.
+    for _ in 0..9 {
+        archive.heard::<()>(Err(failed("no room"))).unwrap_err();
+        sleep(UNASKED * 2 / 3).await;
+        assert!(archive.ails().is_some());
+    }
+    sleep(2 * UNASKED).await;
+    assert_eq!(archive.ails(), None);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cassandra_keeps_an_archive_also_with_one_of_three_nodes_dead() {
     let dir = tempfile::tempdir().unwrap();
