@@ -16,11 +16,13 @@ use crate::common::{Cluster, bid, open_auction};
 use placement::ShardId;
 use raft_store::{Fresh, Source};
 use std::{
+    cell::Cell,
     future::{Future, poll_fn},
     path::PathBuf,
     pin::pin,
-    task::Poll,
+    task::{Context, Poll},
 };
+use tokio::task::coop;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Step {
@@ -42,9 +44,34 @@ async fn until<F: Future>(call: F, mut reached: impl FnMut() -> bool) -> Option<
         if reached() {
             return Poll::Ready(None);
         }
+        leave_one_answer(cx);
         call.as_mut().poll(cx).map(Some)
     })
     .await
+}
+
+/// Uses up this poll's budget but for one answer. Where this thread has to wait for a core, each answer may be there before it is
+/// awaited, and one poll would go through several steps.
+fn leave_one_answer(cx: &mut Context<'_>) {
+    while let Poll::Ready(taken) = coop::poll_proceed(cx) {
+        if !coop::has_budget_remaining() {
+            // It was the last: dropped unused, it is given back.
+            return;
+        }
+        taken.made_progress();
+    }
+}
+
+#[tokio::test]
+async fn answers_that_are_there_already_are_taken_one_at_a_time() {
+    let taken = Cell::new(0);
+    let call = async {
+        for _ in 0..9 {
+            coop::consume_budget().await;
+            taken.set(taken.get() + 1);
+        }
+    };
+    assert_eq!(until(call, || taken.get() == 2).await, None);
 }
 
 /// The snapshot of a shard on `NODE`, and what was planted for a replica of it.
