@@ -92,7 +92,7 @@ pub(crate) struct Cql {
 
 impl Cql {
     pub(crate) fn new(url: &str) -> Result<Cql, Failed> {
-        const SHAPE: &str = "an address is cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?replicas=3][&ca=FILE]";
+        const SHAPE: &str = "an address is cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?OPTION[&OPTION]], an option replicas=N or ca=FILE";
         let to = parse(url).ok_or_else(|| Failed(SHAPE.into()))?;
         Ok(Cql {
             tls: to.ca.as_deref().map(address::tls).transpose()?,

@@ -115,7 +115,7 @@ trait Store: Send + Sync + 'static {
 pub struct Archive {
     store: Arc<dyn Store>,
     shared: bool,
-    /// Why it gave no answer when it was asked last, and when that was.
+    /// Why it gave no answer last, and when that was; nothing once it is known to be well again.
     ails: Arc<Mutex<Option<(Failed, Instant)>>>,
     /// How often it may have lost what it had taken.
     renewals: Arc<watch::Sender<u64>>,
@@ -132,8 +132,8 @@ impl Archive {
         Ok(Archive::over(store, false, renewals))
     }
 
-    /// One that all nodes share: `cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?replicas=3][&ca=FILE]`. It need not be there yet.
-    /// With `ca` it is spoken to by TLS: the file has its authorities, as PEM.
+    /// One that all nodes share: `cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?OPTION[&OPTION]]`. It need not be there yet.
+    /// Options: `replicas=N` (3); `ca=FILE`, its authorities as PEM, with which it is spoken to by TLS.
     ///
     /// # Errors
     /// When that is no such address, or no such file.
@@ -163,6 +163,11 @@ impl Archive {
         answer
     }
 
+    /// The same of a read, whose answer doesn't tell that all is well again: it may come from memory, or from a disk that is full.
+    fn read<T>(&self, answer: Result<T, Failed>) -> Result<T, Failed> {
+        answer.or_else(|why| self.heard(Err(why)))
+    }
+
     /// What is missing while it gives no answer, in words for operators.
     #[must_use]
     pub fn ails(&self) -> Option<String> {
@@ -177,7 +182,7 @@ impl Archive {
             sleep(UNASKED).await;
             let is_old = self.ails.lock().as_ref().is_some_and(|(_, at)| at.elapsed() >= UNASKED);
             if is_old {
-                // Any question will do: how it ends is remembered.
+                // Never answered from memory; how it ends is remembered.
                 let _ = self.offset(0).await;
             }
         }
@@ -194,7 +199,7 @@ impl Archive {
     /// # Errors
     /// `Failed`, as of all that follows.
     pub async fn card(&self, auction: &str) -> Result<Option<Card>, Failed> {
-        self.heard(self.store.card(auction).await)
+        self.read(self.store.card(auction).await)
     }
 
     /// Writes what `fold` made.
@@ -212,7 +217,7 @@ impl Archive {
     /// # Errors
     /// `Failed`.
     pub async fn list(&self, list: &str, after: Option<Place>, limit: usize) -> Result<Vec<Entry>, Failed> {
-        self.heard(self.store.list(list, after, limit).await)
+        self.read(self.store.list(list, after, limit).await)
     }
 
     /// The same of several lists, each for itself.
@@ -236,7 +241,7 @@ impl Archive {
         if auctions.is_empty() {
             return Ok(Vec::new());
         }
-        self.heard(self.store.bodies(auctions).await)
+        self.read(self.store.bodies(auctions).await)
     }
 
     /// An auction's events after one, oldest first, as they were written.
@@ -244,7 +249,7 @@ impl Archive {
     /// # Errors
     /// `Failed`.
     pub async fn events(&self, auction: &str, after: u64, limit: usize) -> Result<Vec<String>, Failed> {
-        self.heard(self.store.events(auction, after, limit).await)
+        self.read(self.store.events(auction, after, limit).await)
     }
 
     /// Writes notes down; who can't wait leaves them to a `Journal`.
@@ -260,7 +265,7 @@ impl Archive {
     /// # Errors
     /// `Failed`.
     pub async fn notes(&self, list: &str, after: Option<Place>, limit: usize) -> Result<Vec<Note>, Failed> {
-        self.heard(self.store.notes(list, after, limit).await)
+        self.read(self.store.notes(list, after, limit).await)
     }
 
     /// How far a shard is archived.

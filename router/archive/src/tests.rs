@@ -177,6 +177,19 @@ async fn a_folder_keeps_an_archive() {
     assert!(Archive::embedded(dir.path()).is_err(), "one process at a time");
 }
 
+#[tokio::test]
+async fn a_read_that_is_answered_doesn_t_hide_that_writes_fail() {
+    let dir = tempfile::tempdir().unwrap();
+    let archive = Archive::embedded(dir.path()).unwrap();
+    archive.heard::<()>(Err(failed("no room"))).unwrap_err();
+    archive.list("all", None, 1).await.unwrap();
+    archive.bodies(vec!["lot".into()]).await.unwrap();
+    archive.card("lot").await.unwrap();
+    assert!(archive.ails().is_some());
+    archive.reach(0, Offset::default()).await.unwrap();
+    assert_eq!(archive.ails(), None);
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_archive_that_is_back_isn_t_missed_though_nobody_asks() {
     let dir = tempfile::tempdir().unwrap();

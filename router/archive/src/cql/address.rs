@@ -1,4 +1,4 @@
-//! Where a shared archive is: `cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?replicas=3][&ca=FILE]`.
+//! Where a shared archive is: `cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?OPTION[&OPTION]]`, an option `replicas=N` or `ca=FILE`.
 //!
 //! With `ca` it is spoken to by TLS, and never without. There is no default of public authorities: the driver knows nodes by their addresses, so
 //! certificates must name those, and no public authority vouches for a private one.
