@@ -15,7 +15,7 @@
 use super::{
     Pair, fresh_with, open,
     service::Service,
-    usage::{Host, round1},
+    usage::{Host, is_calm, round1},
 };
 use ::archive::Archive;
 use anyhow::{Context as _, Result, ensure};
@@ -196,9 +196,6 @@ async fn probe(http: &reqwest::Client, selling: &Api, shard: u32, nodes: u64) ->
     Ok(started.elapsed())
 }
 
-/// A second is calm while the host takes less than so much of all cores, percent.
-const CALM: f64 = 2.0;
-
 /// Waits until the archive has all that happened before. What changed together is written in no order: so each shard is asked twice.
 async fn caught_up(http: &reqwest::Client, api: &Api) -> Result<()> {
     for turn in 0..2 {
@@ -309,17 +306,15 @@ async fn reads(http: &reqwest::Client, api: &Api, options: &ArchiveOptions, know
         }
     }
     let taken = host.taken();
-    // What piled up in a second is still felt in the next.
-    let is_calm = |second: usize| (second.saturating_sub(1)..=second).all(|s| taken.get(s).is_some_and(|t| *t < CALM));
     let seconds = options.warm..options.warm + options.seconds;
     let (mut by_kind, mut calm) = (vec![none.clone(); KINDS.len()], none);
     for (n, us) in took {
         by_kind[n as usize % KINDS.len()].saturating_record(us);
-        if is_calm((n / options.reads_per_s) as usize) {
+        if is_calm(&taken, (n / options.reads_per_s) as usize) {
             calm.saturating_record(us);
         }
     }
-    let calm_s = seconds.filter(|second| is_calm(*second as usize)).count();
+    let calm_s = seconds.filter(|second| is_calm(&taken, *second as usize)).count();
     Ok(Reads {
         by_kind,
         calm,

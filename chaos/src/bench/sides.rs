@@ -3,23 +3,24 @@
 //! Bids come at a set rate, each pair of people in an auction of their own; others begin uploads and sign in meanwhile, so that every service
 //! is wanted. Each is frozen, let go on, killed and started again, with a quiet time before each: bids' times are compared with those of the quiet
 //! time just before, since a machine is now faster, now slower; and the auctions' events say whether a clock stood. It fails if bids felt something
-//! (`felt`).
+//! (`felt`), and if a node goes on missing a service that is back. What the host has disturbed is done again (`watch`).
 //!
 //! Start it with `make bench-sides`: there the services have a core to themselves, so that what a database takes of the machine, and gives back when
 //! it ends, isn't taken for what bids feel.
 
+mod watch;
+
 use super::{Pair, fresh, median, open, service::Service};
 use anyhow::{Result, ensure};
 use client::{Api, Role};
-use hdrhistogram::Histogram;
-use parking_lot::Mutex;
 use rustix::process::Signal;
 use serde_json::{Map, Value, json};
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{path::PathBuf, time::Duration};
 use tokio::{
     task::JoinSet,
     time::{Instant, interval, sleep},
 };
+use watch::{Seen, Watch};
 
 /// How many, how long.
 #[derive(Clone, Debug, clap::Args)]
@@ -33,7 +34,7 @@ pub(crate) struct SidesOptions {
     /// Pairs of people.
     #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     pairs: u64,
-    /// Of each quiet time, and of each that isn't.
+    /// Calm seconds of each quiet time, and of each that isn't.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
     /// Which, of those that run. On a small machine a database beside the nodes takes more from bids than its end.
@@ -47,6 +48,11 @@ pub(crate) struct SidesOptions {
 const SERVICES: [&str; 4] = ["redis", "cassandra", "s3", "oidc"];
 /// What began or ended has settled by then: a database that starts takes a core for a while.
 const SETTLES: Duration = Duration::from_secs(5);
+/// Nodes miss nothing any more by then that has come back.
+const FOUND: Duration = Duration::from_secs(60);
+/// The auctions last so long, s; nothing is begun in their last minutes.
+const LASTS_S: u64 = 3_600;
+const ENDS: Duration = Duration::from_secs(LASTS_S - 300);
 /// Between two things that bystanders do.
 const BYSTANDER: Duration = Duration::from_millis(250);
 /// So long they wait for an answer.
@@ -54,42 +60,6 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// Without a service bids may take so many times as long as with it.
 const SLOWER_MAX: f64 = 1.1;
 const QUANTILES: [(&str, f64); 2] = [("p50", 0.5), ("p99", 0.99)];
-
-/// What happened since it was taken last.
-#[derive(Clone)]
-struct Seen {
-    times: Histogram<u64>,
-    refused: u64,
-    /// The longest time for which an auction's clock stood, ms.
-    stood: u64,
-}
-
-impl Seen {
-    fn new() -> Result<Seen> {
-        let times = Histogram::new_with_bounds(1, 60_000_000, 3)?;
-        Ok(Seen {
-            times,
-            refused: 0,
-            stood: 0,
-        })
-    }
-
-    fn ms(&self, quantile: f64) -> f64 {
-        self.times.value_at_quantile(quantile) as f64 / 1e3
-    }
-}
-
-/// A pair that bids at its pace, in each other's turn.
-async fn bid(mut pair: Pair, every: Duration, seen: Arc<Mutex<Seen>>) {
-    let mut turns = interval(every);
-    loop {
-        let due = turns.tick().await;
-        let (_, verdict) = pair.bid().await;
-        let (took, mut seen) = (due.elapsed(), seen.lock());
-        seen.times.saturating_record(took.as_micros() as u64);
-        seen.refused += u64::from(!verdict.is_ok_and(|verdict| verdict.ok));
-    }
-}
 
 /// Somebody who wants what the bids don't: puts a file up, signs in.
 async fn wants(api: Api, http: reqwest::Client, auction: String, token: String) {
@@ -114,30 +84,60 @@ async fn missed(api: &Api, http: &reqwest::Client) -> Result<String> {
     for node in api.nodes() {
         let answer = http.get(format!("{node}/readyz")).send().await?;
         ensure!(answer.status().is_success(), "{node} isn't ready");
-        said += &answer.json::<Value>().await?["warnings"].to_string();
+        let ready: Value = answer.json().await?;
+        let warnings = ready["warnings"].as_array().into_iter().flatten();
+        said.extend(
+            warnings
+                .map(Value::to_string)
+                .filter(|words| words.contains("gives no answer")),
+        );
     }
     Ok(said)
 }
 
-/// How long an auction's clock stood, ms, by its events after `after`, which moves on.
-async fn stood(api: &Api, auction: &str, after: &mut u64) -> Result<u64> {
-    let mut stood = 0;
+/// Waits until no node misses anything: only then is a time quiet.
+async fn all_is_back(api: &Api, http: &reqwest::Client) -> Result<()> {
+    let until = Instant::now() + FOUND;
     loop {
-        let events = api.events(auction, *after, 1_000).await?.items;
-        let Some(last) = events.last() else { return Ok(stood) };
-        *after = last.seq;
-        let held = events.iter().filter(|event| event.ty == "held");
-        stood += held.filter_map(|event| event.dms).sum::<u64>();
-        if events.len() < 1_000 {
-            return Ok(stood);
+        let missed = missed(api, http).await?;
+        if missed.is_empty() {
+            return Ok(());
         }
+        ensure!(Instant::now() < until, "all services run, and nodes say: {missed}");
+        sleep(BYSTANDER).await;
     }
+}
+
+/// A quiet time, and one in which a service has had a signal, after which it runs again; `None` if the host disturbed either.
+async fn trial(
+    watch: &mut Watch,
+    (api, http): (&Api, &reqwest::Client),
+    (service, signal): (&Service, Signal),
+    seconds: u64,
+) -> Result<Option<Row>> {
+    all_is_back(api, http).await?;
+    watch.stood().await?;
+    sleep(SETTLES).await;
+    let Some(quiet) = watch.measure(seconds).await? else {
+        return Ok(None);
+    };
+    service.signal(signal)?;
+    let without = watch.measure(seconds).await?;
+    let missed = missed(api, http).await?;
+    if signal == Signal::STOP {
+        service.signal(Signal::CONT)?;
+    } else {
+        service.again().await?;
+    }
+    let Some(without) = without else { return Ok(None) };
+    tracing::info!(service.name, ?signal, %quiet, %without, %missed);
+    Ok(Some((service.name, quiet, without)))
 }
 
 /// Runs it; the figures as JSON.
 pub(crate) async fn sides(options: &SidesOptions) -> Result<Value> {
     let (dir, cluster, api) = fresh(16).await?;
-    let seen = Arc::new(Mutex::new(Seen::new()?));
+    let (began, mut watch) = (Instant::now(), Watch::new(api.clone(), cluster.pids()));
     let http = reqwest::Client::builder()
         .timeout(PATIENCE)
         .redirect(reqwest::redirect::Policy::none())
@@ -147,62 +147,37 @@ pub(crate) async fn sides(options: &SidesOptions) -> Result<Value> {
     for n in 0..options.pairs {
         let seller = api.guest(&format!("seller{n}"), Role::Seller).await?.token;
         let auction = format!("s-{n}");
-        open(&api.with_token(&seller), &auction, 3_600).await?;
-        load.spawn(bid(
-            Pair::new(&api, auction.clone(), n as usize).await?,
-            every,
-            seen.clone(),
-        ));
+        open(&api.with_token(&seller), &auction, LASTS_S).await?;
+        load.spawn(watch.bids(Pair::new(&api, auction.clone(), n as usize).await?, every));
         if n == 0 {
             load.spawn(wants(api.clone(), http.clone(), auction, seller));
         }
     }
-    let mut told = vec![0; options.pairs as usize];
-    let mut measure = async || -> Result<Seen> {
-        let mut stands = async || -> Result<u64> {
-            let mut longest = 0;
-            for (n, after) in told.iter_mut().enumerate() {
-                longest = stood(&api, &format!("s-{n}"), after).await?.max(longest);
+    let names = SERVICES
+        .into_iter()
+        .filter(|name| options.only.iter().any(|only| only == name));
+    let round = names.flat_map(|name| [(name, Signal::STOP), (name, Signal::KILL)]);
+    let (mut rows, mut disturbed) = (Vec::new(), 0);
+    for (name, signal) in (0..options.rounds).flat_map(|_| round.clone()) {
+        let service = Service::new(name, &options.services);
+        loop {
+            ensure!(
+                began.elapsed() < ENDS,
+                "out of time after {} trials; the host disturbed {disturbed} more",
+                rows.len()
+            );
+            if let Some(row) = trial(&mut watch, (&api, &http), (&service, signal), options.seconds).await? {
+                break rows.push(row);
             }
-            Ok(longest)
-        };
-        stands().await?;
-        *seen.lock() = Seen::new()?;
-        sleep(Duration::from_secs(options.seconds)).await;
-        let mut seen = seen.lock().clone();
-        seen.stood = stands().await?;
-        Ok(seen)
-    };
-    let (mut rows, mut refused) = (Vec::new(), 0);
-    for round in 0..options.rounds {
-        for name in SERVICES
-            .into_iter()
-            .filter(|name| options.only.iter().any(|only| only == name))
-        {
-            let service = Service::new(name, &options.services);
-            for signal in [Signal::STOP, Signal::KILL] {
-                sleep(SETTLES).await;
-                let quiet = measure().await?;
-                service.signal(signal)?;
-                let began = Instant::now();
-                let without = measure().await?;
-                let missed = missed(&api, &http).await?;
-                if signal == Signal::STOP {
-                    service.signal(Signal::CONT)?;
-                } else {
-                    service.again().await?;
-                }
-                tracing::info!(round, name, ?signal, quiet = quiet.ms(0.99), without = without.ms(0.99), %missed, away = ?began.elapsed());
-                refused += quiet.refused + without.refused;
-                rows.push((name, quiet, without));
-            }
+            disturbed += 1;
         }
     }
+    all_is_back(&api, &http).await?;
     load.shutdown().await;
     let panics = cluster.panics();
     ensure!(panics.is_empty(), "a node panicked: {panics:?}");
     drop((cluster, dir));
-    Ok(figures(options, &rows, refused))
+    Ok(figures(options, &rows, watch.refused(), disturbed))
 }
 
 /// A service, the quiet time, and the time without it.
@@ -230,7 +205,7 @@ fn felt(rows: &[Row]) -> Vec<String> {
     felt
 }
 
-fn figures(options: &SidesOptions, rows: &[Row], refused: u64) -> Value {
+fn figures(options: &SidesOptions, rows: &[Row], refused: u64, disturbed: u64) -> Value {
     let mut figures = Map::new();
     for (key, quantile) in QUANTILES {
         let ratio = |row: &Row| ratio(row, quantile);
@@ -245,6 +220,11 @@ fn figures(options: &SidesOptions, rows: &[Row], refused: u64) -> Value {
             round2(median(rows.iter().map(|row| row.1.ms(quantile)))),
         );
     }
+    for name in SERVICES {
+        let of = rows.iter().filter(|row| row.0 == name);
+        let cpu = median(of.map(|(_, quiet, without)| without.cores / quiet.cores.max(1e-3)));
+        figures.insert(format!("{name}_cpu_ratio"), round2(cpu));
+    }
     let longest = |seen: fn(&Row) -> u64| rows.iter().map(seen).max();
     figures.insert("clock_stood_quiet_ms".into(), longest(|row| row.1.stood).into());
     figures.insert("clock_stood_without_ms".into(), longest(|row| row.2.stood).into());
@@ -252,7 +232,7 @@ fn figures(options: &SidesOptions, rows: &[Row], refused: u64) -> Value {
     for what in &felt {
         tracing::error!("{what}");
     }
-    let more = json!({"bench": "sides", "per_s": options.per_s, "pairs": options.pairs, "seconds": options.seconds, "rounds": options.rounds, "refused": refused,
+    let more = json!({"bench": "sides", "per_s": options.per_s, "pairs": options.pairs, "seconds": options.seconds, "rounds": options.rounds, "refused": refused, "disturbed": disturbed,
         "apart": std::env::var_os("SERVICES_CORE").is_some(), "felt": felt.len()});
     figures.extend(more.as_object().cloned().unwrap_or_default());
     figures.into()
@@ -269,9 +249,13 @@ mod tests {
 
     /// Bids that took so long, ms, while a clock stood for so long.
     fn seen((took, stood): (u64, u64)) -> Seen {
-        let mut seen = Seen::new().unwrap();
-        seen.times.record(took * 1_000).unwrap();
-        Seen { stood, ..seen }
+        let mut times = hdrhistogram::Histogram::new(3).unwrap();
+        times.record(took * 1_000).unwrap();
+        Seen {
+            times,
+            cores: 1.0,
+            stood,
+        }
     }
 
     #[test]

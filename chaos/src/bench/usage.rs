@@ -68,6 +68,14 @@ pub(crate) async fn between(groups: &[&[u32]], from: Instant, until: Instant) ->
     before.since(groups)
 }
 
+/// A second is calm while the host takes less than so much of all cores, percent.
+const CALM: f64 = 2.0;
+
+/// Whether a second was calm, by what the host took in each. What piled up in one is still felt in the next.
+pub(crate) fn is_calm(taken: &[f64], second: usize) -> bool {
+    (second.saturating_sub(1)..=second).all(|s| taken.get(s).is_some_and(|t| *t < CALM))
+}
+
 /// What the host gives to other machines, second by second: whoever waits for a core then waits for nothing of ours.
 pub(crate) struct Host(JoinHandle<()>, Arc<Mutex<Vec<f64>>>);
 
@@ -90,9 +98,14 @@ impl Host {
     }
 
     /// What it took in each second since then, percent of all cores.
-    pub(crate) fn taken(self) -> Vec<f64> {
+    pub(crate) fn taken(&self) -> Vec<f64> {
+        self.1.lock().clone()
+    }
+}
+
+impl Drop for Host {
+    fn drop(&mut self) {
         self.0.abort();
-        std::mem::take(&mut *self.1.lock())
     }
 }
 
