@@ -228,7 +228,8 @@ fn figures(options: &SidesOptions, rows: &[Row], refused: u64, disturbed: u64) -
     let longest = |seen: fn(&Row) -> u64| rows.iter().map(seen).max();
     figures.insert("clock_stood_quiet_ms".into(), longest(|row| row.1.stood).into());
     figures.insert("clock_stood_without_ms".into(), longest(|row| row.2.stood).into());
-    let felt = felt(rows);
+    let mut felt = felt(rows);
+    felt.extend((refused > 0).then(|| format!("{refused} bids were refused")));
     for what in &felt {
         tracing::error!("{what}");
     }
