@@ -68,7 +68,7 @@ pub(crate) async fn between(groups: &[&[u32]], from: Instant, until: Instant) ->
     before.since(groups)
 }
 
-/// A second is calm while the host takes less than so much of all cores, percent.
+/// A second is calm while the host takes less than so much of our cores, percent.
 const CALM: f64 = 2.0;
 
 /// Whether a second was calm, by what the host took in each. What piled up in one is still felt in the next.
@@ -97,7 +97,7 @@ impl Host {
         Host(watches, seconds)
     }
 
-    /// What it took in each second since then, percent of all cores.
+    /// What it took in each second since then, percent of our cores.
     pub(crate) fn taken(&self) -> Vec<f64> {
         self.1.lock().clone()
     }
@@ -186,13 +186,24 @@ fn busy() -> Result<u64> {
 
 /// Ticks in which one of our cores was ready, and the host had it do something else.
 fn stolen() -> Result<u64> {
+    let status = fs::read_to_string("/proc/self/status")?;
+    let ours = status.lines().find_map(|line| line.strip_prefix("Cpus_allowed_list:"));
     let text = fs::read_to_string("/proc/stat")?;
-    text.lines().next().and_then(parse_stolen).context("/proc/stat")
+    parse_stolen(&text, ours.context("/proc/self/status")?.trim()).context("/proc/stat")
 }
 
-/// The 8th field.
-fn parse_stolen(line: &str) -> Option<u64> {
-    line.strip_prefix("cpu ")?.split_ascii_whitespace().nth(7)?.parse().ok()
+/// The 8th fields of some cores' lines, together; `cores` as in `0-2,5`. Those that are switched off have no line.
+fn parse_stolen(stat: &str, cores: &str) -> Option<u64> {
+    let mut stolen = 0;
+    for some in cores.split(',') {
+        let (first, last) = some.split_once('-').unwrap_or((some, some));
+        for core in first.parse::<u32>().ok()?..=last.parse().ok()? {
+            if let Some(line) = stat.lines().find_map(|line| line.strip_prefix(&format!("cpu{core} "))) {
+                stolen += line.split_ascii_whitespace().nth(7)?.parse::<u64>().ok()?;
+            }
+        }
+    }
+    Some(stolen)
 }
 
 /// Everything of the first line but idle (4th) and waiting for a disk (5th); guests are in user time already.
@@ -225,8 +236,15 @@ mod tests {
         }
         // user nice system idle iowait irq softirq steal guest guest_nice
         assert_eq!(parse_busy("cpu  10 1 5 1000 50 2 3 4 10 1"), Some(25));
-        assert_eq!(parse_stolen("cpu  10 1 5 1000 50 2 3 4 10 1"), Some(4));
         assert_eq!(parse_busy("cpu0 10 1 5 1000 50 2 3 4 10 1"), None);
+    }
+
+    #[test]
+    fn the_host_takes_from_us_only_what_we_may_use() {
+        let stat = "cpu  0 0 0 0 0 0 0 124 0 0\ncpu0 0 0 0 0 0 0 0 4 0 0\ncpu1 0 0 0 0 0 0 0 20 0 0\ncpu10 0 0 0 0 0 0 0 100 0 0";
+        for (cores, ticks) in [("0", Some(4)), ("0-3", Some(24)), ("1,10", Some(120)), ("", None)] {
+            assert_eq!(parse_stolen(stat, cores), ticks, "{cores}");
+        }
     }
 
     #[test]
