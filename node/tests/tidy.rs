@@ -19,7 +19,8 @@ const CORES: &[&str] = &["raft-store/auction/src", "raft-store/placement/src", "
 /// Those of them that compute on every replica, or on every packet.
 const NO_FLOATS: &[&str] = &["raft-store/auction/src", "sfu/forward/src"];
 
-/// crate -> the crates of ours that it may use (docs/architecture.md draws it). Tests may use `client` and `emulator` too.
+/// crate -> the crates of ours that it may use (docs/architecture.md draws it).
+/// Tests may also use `client`, `emulator` and `testkit`.
 const ARROWS: &[(&str, &[&str])] = &[
     ("auction", &[]),
     ("placement", &[]),
@@ -30,6 +31,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("goods", &[]),
     ("emulator", &[]),
     ("judge", &[]),
+    ("testkit", &[]),
     ("raft-store", &["auction", "placement", "proto"]),
     ("sfu", &["forward", "placement", "proto"]),
     ("router", &["archive", "auction", "goods", "placement", "proto"]),
@@ -184,7 +186,7 @@ fn arrows_between_crates() {
     for package in &metadata.packages {
         for dependency in package.dependencies.iter().filter(|d| ours.contains(&d.name)) {
             let test_only = dependency.kind == cargo_metadata::DependencyKind::Development
-                && ["client", "emulator"].contains(&&*dependency.name);
+                && ["client", "emulator", "testkit"].contains(&&*dependency.name);
             // The simulation runs the shards' code itself; no build but its own may.
             let sim_only = dependency.optional && (package.name.as_str(), &*dependency.name) == ("sim", "raft-store");
             if !test_only && !sim_only && !allowed[package.name.as_str()].contains(&dependency.name.as_str()) {

@@ -1,0 +1,3 @@
+//! Helpers shared by the tests of several crates. Use this crate as a dev-dependency only.
+
+pub mod timing;
