@@ -5,7 +5,7 @@
 //! ```
 //!
 //! No valid token is refused while every node believes a secret before any signs with it, and the one before for as long as
-//! anything that it signed is good. Whoever changes the settings sees to that (docs/operations.md).
+//! anything that it signed is good. Whoever changes the settings sees to that (docs/operations/security.md).
 //!
 //! Deliberately absent: other settings. They hold from the next start on.
 

@@ -2,7 +2,7 @@
 //! changes, and no node panics.
 //!
 //! Where each expected code comes from: what is no JSON, or a body that is no object, is malformed (`bad_request`); a
-//! field that is missing, of another type or out of its bounds is `invalid`, an amount above 10^15 `too_big` (docs/protocol.md);
+//! field that is missing, of another type or out of its bounds is `invalid`, an amount above 10^15 `too_big` (docs/api/http.md);
 //! what a shard judges has the reason of `auction::Reason`. A zero is within the bounds of an amount, so it is `low`.
 //!
 //! "Late" is hard to hit from outside: whether a bid comes before or after a deadline is the leader's clock to say. So

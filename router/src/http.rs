@@ -1,4 +1,4 @@
-//! HTTP: every row of `docs/protocol.md`.
+//! HTTP: every row of `docs/openapi.json`.
 //!
 //! Handlers live by subject (`auctions`, `read`, `people`, `media`, `cluster`, `admin`); this file is the table of routes and what
 //! holds for all of them: a deadline, bounded bodies, problems instead of bare statuses, security headers. Answers may be

@@ -1,7 +1,7 @@
 //! The edge: what a browser talks to.
 //!
 //! An `Edge` is HTTP for everything that happens once and one WebSocket for everything that goes on
-//! (`docs/protocol.md` is its contract). It holds no truth: auctions live in shards, reached through the ports that
+//! (`docs/api/` is its contract). It holds no truth: auctions live in shards, reached through the ports that
 //! `node` implements; what the edge adds is fan-out (one upstream feed per auction, any number of viewers) and patience
 //! (an unknown outcome is asked for again, with the same id, until there is a verdict).
 //!

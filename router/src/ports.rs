@@ -35,7 +35,7 @@ pub enum PortError {
     /// No such auction (or chat, or stream).
     #[error("not found")]
     NotFound,
-    /// The request can't be served, and why: a code of `docs/protocol.md` if the caller is to be told (`rate`,
+    /// The request can't be served, and why: a code of `docs/api/http.md` if the caller is to be told (`rate`,
     /// `invalid`, `dup_body` …), else words for the log.
     #[error("{0}")]
     Refused(String),
@@ -467,9 +467,9 @@ pub struct AdminTransfer {
 /// What an operator sees and does.
 #[async_trait]
 pub trait Admin: Send + Sync + 'static {
-    /// The state of the cluster as JSON (`docs/protocol.md`, cluster).
+    /// The state of the cluster as JSON (`docs/api/http.md`, cluster).
     async fn status(&self) -> serde_json::Value;
-    /// The map, who answers, who leads, what moves, as JSON (`docs/operations.md`).
+    /// The map, who answers, who leads, what moves, as JSON (`docs/operations/cluster.md`).
     async fn overview(&self) -> serde_json::Value {
         serde_json::Value::Null
     }

@@ -1,4 +1,4 @@
-//! The objects of `docs/protocol.md` as JSON, and the way from domain types to them.
+//! The objects of `docs/openapi.json` as JSON, and the way from domain types to them.
 //!
 //! The core's types derive no serde on purpose: what a client sees is decided here, and here only.
 

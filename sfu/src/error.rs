@@ -27,7 +27,7 @@ pub enum MediaError {
 }
 
 impl MediaError {
-    /// The code of the problem, as in `docs/protocol.md`.
+    /// The code of the problem, as in `docs/api/http.md`.
     pub fn code(&self) -> &'static str {
         match self {
             MediaError::BadSdp(_) | MediaError::NoCodec(_) => "bad_request",

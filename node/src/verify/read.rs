@@ -73,7 +73,7 @@ struct ReserveText {
     salt: Hex,
 }
 
-/// The head's auction: `Auction` of docs/protocol.md as exports have it.
+/// The head's auction: `Auction` of docs/api/export-format.md as exports have it.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Auction {

@@ -199,7 +199,7 @@ impl Fixed<'_> {
 
 /// What an event other than open, bid and raise says beside its line's plain cells.
 #[derive(Clone, Copy, Default, Debug)]
-#[allow(missing_docs)] // the fields of `Event` in docs/protocol.md, by the same names
+#[allow(missing_docs)] // the fields of `Event` in docs/openapi.json, by the same names
 pub struct Particulars<'a> {
     pub seq: u64,
     pub ty: &'a str,

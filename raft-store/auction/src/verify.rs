@@ -54,7 +54,7 @@ pub struct Head {
 
 /// What an export's head says of the auction's state.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[allow(missing_docs)] // the fields of `Auction` in docs/protocol.md, by the same names
+#[allow(missing_docs)] // the fields of `Auction` in docs/openapi.json, by the same names
 pub struct Shown {
     pub phase: String,
     pub outcome: Option<String>,

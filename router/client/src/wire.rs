@@ -1,4 +1,4 @@
-//! The edge's protocol as types: one struct per object of `docs/protocol.md`, one enum per direction of the socket.
+//! The edge's protocol as types: one struct per object of `docs/api/`, one enum per direction of the socket.
 //!
 //! Unknown fields are ignored and unknown messages become `ServerFrame::Other`: a client of today speaks with an edge of
 //! tomorrow. What the client *sends* is exact. Hashes stay text: the client compares them, it never computes with them.

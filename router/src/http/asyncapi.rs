@@ -106,7 +106,7 @@ pub fn asyncapi() -> String {
     let api = json!({
         "asyncapi": "3.0.0",
         "info": {"title": "Rushroom", "version": api["info"]["version"], "description":
-            "One socket, many auctions: text frames, one JSON object each. See docs/protocol.md for their order."},
+            "One socket, many auctions: text frames, one JSON object each. See docs/api/websocket.md for their order."},
         "defaultContentType": "application/json",
         "channels": {"edge": {"address": "/ws", "messages": listed}},
         "operations": {

@@ -14,7 +14,7 @@ use utoipa::{
 
 #[derive(OpenApi)]
 #[openapi(
-    info(title = "Rushroom", description = "Live auctions whose countdown the bids themselves shorten. See docs/protocol.md for the WebSocket."),
+    info(title = "Rushroom", description = "Live auctions whose countdown the bids themselves shorten. See docs/api/websocket.md for the WebSocket."),
     paths(
         people::guest,
         signin::ways, signin::jwks, signin::begin, signin::callback, signin::refresh, signin::sign_out,

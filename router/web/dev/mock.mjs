@@ -1,4 +1,4 @@
-// A stand-in for the edge, for working on the pages without a cluster: the protocol of docs/protocol.md over one
+// A stand-in for the edge, for working on the pages without a cluster: the protocol of docs/api/ over one
 // process, with a few auctions that go on by themselves. No Raft, no promises; never part of a release.
 //
 //   npm run mock            three "nodes" on 8787, 8788, 8789, serving dist/ as well

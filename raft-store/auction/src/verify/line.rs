@@ -11,7 +11,7 @@ use alloc::{format, string::String};
 
 /// One exported event, as published.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[allow(missing_docs)] // the fields of `Event` in docs/protocol.md, by the same names
+#[allow(missing_docs)] // the fields of `Event` in docs/openapi.json, by the same names
 pub struct Line {
     pub seq: u64,
     pub ty: String,

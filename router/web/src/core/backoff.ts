@@ -1,5 +1,5 @@
 /**
- * Whether and when to come back after a WebSocket closed, by its close code (docs/protocol.md).
+ * Whether and when to come back after a WebSocket closed, by its close code (docs/api/websocket.md).
  * Full jitter: a room's viewers must not return in one wave. Pure: the random number is an argument.
  */
 

@@ -5,7 +5,7 @@
  * and only dressed by `Intl` (symbol, grouping).
  */
 
-/** The most the service handles (docs/protocol.md): 10¹⁵ minor units, well inside what a JS number holds exactly. */
+/** The most the service handles (docs/api/http.md): 10¹⁵ minor units, well inside what a JS number holds exactly. */
 export const MAX_MINOR = 1_000_000_000_000_000;
 
 /** Digits after the point, as ISO 4217 (and `Intl`) has them: 0 for KRW, 2 for USD. */

@@ -34,7 +34,7 @@ const PING_MS = 2_500;
 /** No frame at all for this long: the line is dead even if nobody said so. */
 const SILENT_MS = 8_000;
 const OPEN_MS = 4_000;
-/** The node closes its sockets, and soon itself (docs/protocol.md). */
+/** The node closes its sockets, and soon itself (docs/api/websocket.md). */
 const DRAINING = 4503;
 
 export class Connection {
