@@ -58,7 +58,11 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let mut crowd = Vec::new();
         for n in 0..300 {
-            let came = timeout(Duration::from_secs(20), TcpStream::connect(address)).await;
+            let came = timeout(
+                testkit::timing::limit(Duration::from_secs(20)),
+                TcpStream::connect(address),
+            )
+            .await;
             crowd.push(came.unwrap_or_else(|_| panic!("number {n} found no room")).unwrap());
         }
     }

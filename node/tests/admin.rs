@@ -7,6 +7,7 @@ use std::{
     process::{Command, Output},
     time::{Duration, Instant},
 };
+use testkit::timing;
 
 /// Runs one command against a node; its exit code, and what it printed.
 fn admin(cluster: &Cluster, at: usize, words: &str) -> (i32, String, String) {
@@ -40,6 +41,16 @@ fn audited(cluster: &Cluster) -> Vec<String> {
     let overview = json(cluster, "ops list");
     let said = overview["audit"].as_array().unwrap();
     said.iter().map(|s| s["what"].as_str().unwrap().to_owned()).collect()
+}
+
+/// The `--timeout` of a rolling restart that must succeed.
+fn restart_timeout_s() -> u64 {
+    timing::limit(Duration::from_secs(1)).as_secs()
+}
+
+/// A cluster in which a briefly descheduled leader keeps its leadership.
+async fn stable_cluster() -> Cluster {
+    Cluster::start(&format!("[raft]\nelection_max_ms = {}", timing::window_ms(300))).await
 }
 
 /// Replicas on a node, by the overview.
@@ -239,7 +250,7 @@ async fn exceptions_are_kept_shown_and_taken_back() {
 /// Leadership goes where it is sent, and the tables are there.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_goes_where_it_is_sent() {
-    let cluster = Cluster::start("").await;
+    let cluster = stable_cluster().await;
     let overview = json(&cluster, "shard list");
     let shard = &overview["shards"].as_array().unwrap()[1];
     let (id, leader) = (shard["id"].as_u64().unwrap(), shard["leader"].as_u64().unwrap());
@@ -295,12 +306,12 @@ async fn a_node_is_restarted_only_when_nobody_feels_it() {
     let one = shards.iter().find(|s| s["id"] == shard).unwrap();
     let leader = one["leader"].as_u64().unwrap();
     let ran = cluster.nodes[0].home.join("ran");
-    let roll = |more: &[&str]| {
+    let roll = |timeout_s: u64, more: &[&str]| {
         let (command, nodes) = (format!("echo {{node}} >> {}", ran.display()), leader.to_string());
         let words = [
             "rolling-restart",
             "--timeout",
-            "1",
+            &timeout_s.to_string(),
             "--nodes",
             &nodes,
             "--command",
@@ -317,17 +328,17 @@ async fn a_node_is_restarted_only_when_nobody_feels_it() {
     );
     let (code, out, err) = admin(&cluster, 0, &format!("{transfer} --dry-run --force fire"));
     assert!(code == 0 && out.contains("would be led by"), "{out} {err}");
-    let (code, _, err) = roll(&[]);
+    let (code, _, err) = roll(1, &[]);
     assert!(
         code == 1 && err.contains("refused [closes_soon]") && err.contains("waits"),
         "{err}"
     );
-    let (code, _, err) = roll(&["--dry-run"]);
+    let (code, _, err) = roll(1, &["--dry-run"]);
     assert!(code == 0 && err.contains("now it would wait"), "{err}");
     assert!(!ran.exists(), "it was restarted");
     assert_eq!(json(&cluster, "status")["version"], 0, "something was stored");
 
-    let (code, out, err) = roll(&["--json", "--force", "kernel hole"]);
+    let (code, out, err) = roll(restart_timeout_s(), &["--json", "--force", "kernel hole"]);
     assert_eq!(code, 0, "{err}");
     let told: Value = serde_json::from_str(&out).unwrap();
     assert_eq!(told["restarted"], serde_json::json!([leader]));
@@ -359,7 +370,7 @@ fn leader(cluster: &Cluster, shard: u32) -> u64 {
 /// Where something always closes soon, a node that waits to be restarted hands over what is calm meanwhile.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_waits_hands_over_what_is_calm() {
-    let cluster = Cluster::start("").await;
+    let cluster = stable_cluster().await;
     let api = cluster.api(0);
     let seller = api.guest("seller", Role::Seller).await.unwrap();
     let selling = api.with_token(&seller.token);
@@ -374,8 +385,8 @@ async fn a_node_that_waits_hands_over_what_is_calm() {
         selling.create(&auction(id, duration_ms)).await.unwrap();
         selling.start(id).await.unwrap();
     }
-    let roll = format!("rolling-restart --timeout 1 --nodes {node} --command true");
-    let (code, _, err) = admin(&cluster, 0, &roll);
+    let roll = |timeout_s: u64| format!("rolling-restart --timeout {timeout_s} --nodes {node} --command true");
+    let (code, _, err) = admin(&cluster, 0, &roll(1));
     assert!(code == 1 && err.contains("refused [closes_soon]"), "{err}");
     assert!(
         err.contains(&format!("node {node}: shard {calm} is led by node")),
@@ -385,7 +396,7 @@ async fn a_node_that_waits_hands_over_what_is_calm() {
     assert_ne!(leader(&cluster, calm), node);
 
     selling.cancel("soon", "enough").await.unwrap();
-    let (code, _, err) = admin(&cluster, 0, &roll);
+    let (code, _, err) = admin(&cluster, 0, &roll(restart_timeout_s()));
     assert_eq!(code, 0, "{err}");
     assert_ne!(leader(&cluster, calm), node, "it stays where it was handed to");
     cluster.assert_no_panic();

@@ -18,6 +18,7 @@ use std::{
     process::Command,
     time::{Duration, Instant},
 };
+use testkit::timing;
 
 /// The ids that a node finds, once they are as wanted: `path` is behind `/api/v1/`.
 async fn found(cluster: &Cluster, place: usize, path: &str, who: Option<&Session>, wanted: &[&str]) -> Value {
@@ -73,7 +74,7 @@ async fn what_is_over_is_found_at_every_node_and_after_restarts() {
     let mut cluster = Cluster::start("[raft]\ncold_after_ms = 200").await;
     let (seller, bidders) = people(&cluster.api(0), 2).await;
     let selling = cluster.api(0).with_token(&seller.token);
-    sell(&selling, "jar", "달항아리 · Moon jar", 3_000).await;
+    sell(&selling, "jar", "달항아리 · Moon jar", timing::window_ms(3_000)).await;
     sell(&selling, "lamp", "Paper lamp", 600_000).await;
     sell(&selling, "draft", "Moon draft", 600_000).await;
     // Nobody has seen it, and nobody shall.
@@ -365,7 +366,7 @@ async fn one_in_each_shard(cluster: &Cluster, seller: &Session, bidder: &Session
     let selling = cluster.api(0).with_token(&seller.token);
     let bidding = cluster.api(1).with_token(&bidder.token);
     for id in &ids {
-        sell(&selling, id, "Moon jar", 3_000).await;
+        sell(&selling, id, "Moon jar", timing::window_ms(3_000)).await;
         selling.start(id).await.unwrap();
         assert!(bidding.bid(id, 2_000, id).await.unwrap().ok, "{id}");
     }

@@ -16,6 +16,7 @@ use router::{Options, Secret};
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+use testkit::timing;
 use tokio_tungstenite::tungstenite::Message;
 
 /// A token as this secret signs it, living for `ttl_ms`.
@@ -386,7 +387,7 @@ fn wall_ms() -> u64 {
 fn short_lived() -> (String, u64) {
     let options = Options {
         token_secret: Secret::of(crate::common::SECRET.as_bytes()),
-        token_ttl_ms: 4_000,
+        token_ttl_ms: timing::window_ms(4_000),
         ..Options::default()
     };
     let id = auction::Id::parse("guest-short-1").unwrap();
@@ -423,7 +424,7 @@ fn more(price: &AtomicU64) -> u64 {
 
 /// Below the pace at which a bidder is told to slow down (`rate`): such a refusal carries no stamp.
 fn pace() -> tokio::time::Interval {
-    let mut pace = tokio::time::interval(Duration::from_millis(20));
+    let mut pace = tokio::time::interval(Duration::from_millis(timing::window_ms(20)));
     pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     pace
 }
@@ -471,7 +472,8 @@ async fn a_late_bid_is_refused_and_one_in_time_is_not() {
     let api = cluster.api(0);
     let (seller, bidders) = people(&api, 4).await;
     let selling = api.with_token(&seller.token);
-    selling.create(&auction("late", 5_000)).await.unwrap();
+    let duration_ms = timing::window_ms(5_000);
+    selling.create(&auction("late", duration_ms)).await.unwrap();
     selling.start("late").await.unwrap();
     let ends_at = api.auction("late").await.unwrap().ends_at.unwrap();
     let price = AtomicU64::new(1_000);

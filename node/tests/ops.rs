@@ -133,7 +133,8 @@ async fn what_is_watched_is_on_a_real_page() {
     let api = cluster.api(0);
     let (seller, bidders) = people(&api, 1).await;
     let (selling, bidding) = (api.with_token(&seller.token), api.with_token(&bidders[0].token));
-    selling.create(&auction("ops", 3_000)).await.unwrap();
+    let duration_ms = testkit::timing::window_ms(3_000);
+    selling.create(&auction("ops", duration_ms)).await.unwrap();
     selling.start("ops").await.unwrap();
     bidding.bid("ops", 1_000, "b1").await.unwrap();
     let mut watched = names(&expressions());

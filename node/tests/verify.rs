@@ -9,6 +9,7 @@ use client::wire::{NewAuction, Rush};
 use serde_json::{Value, json};
 use std::process::Command;
 use std::time::{Duration, Instant};
+use testkit::timing;
 
 /// Exports of one auction, as it went.
 struct Exports {
@@ -29,7 +30,7 @@ fn lot(id: &str) -> NewAuction {
             cut_per_raise_ppm: 1_000_000,
             floor_ms: 3_000,
         }),
-        ..auction(id, 6_000)
+        ..auction(id, timing::window_ms(6_000))
     }
 }
 

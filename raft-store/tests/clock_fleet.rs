@@ -18,6 +18,7 @@ use std::{
     },
     time::Duration,
 };
+use testkit::timing;
 
 /// A machine's clocks that can be set wrong while it runs.
 #[derive(Debug)]
@@ -235,7 +236,7 @@ async fn a_scheduled_start_goes_by_the_clocks_of_most() {
     assert_eq!(created.outcome, Ok(()));
     crystal.wall_ahead_us.store(3_600_000_000, Ordering::Relaxed);
     let wall = |crystal: &Crystal| crystal.real.wall_us() / 1_000;
-    let start_wall_ms = wall(&crystal) + 3_000;
+    let start_wall_ms = wall(&crystal) + timing::window_ms(3_000);
     let schedule = command(&auction, "seller", "s", Action::Schedule { start_wall_ms });
     assert_eq!(cluster.say(shard, schedule).await.outcome, Ok(()));
     cluster
@@ -250,7 +251,7 @@ async fn a_scheduled_start_goes_by_the_clocks_of_most() {
         let clock = cluster.running[&node].host.clock();
         let off = clock.wall.ms.abs_diff(wall(&crystal));
         assert!(
-            off <= clock.wall.error_ms + 50,
+            off <= clock.wall.error_ms + timing::limit(Duration::from_millis(50)).as_millis() as u64,
             "node {node} takes it to be {off} ms off; {clock:?}"
         );
         assert_eq!(clock.wall_off_ms > 3_590_000, node == ODD, "{clock:?}");

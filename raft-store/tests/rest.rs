@@ -8,6 +8,7 @@ use std::{
     sync::atomic::Ordering,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
+use testkit::timing;
 
 /// Shards go to rest quickly here.
 fn options() -> RaftOptions {
@@ -18,8 +19,20 @@ fn options() -> RaftOptions {
     }
 }
 
+/// For tests that assert an unchanged leader and term: a briefly descheduled leader keeps its leadership.
+fn stable_options() -> RaftOptions {
+    RaftOptions {
+        election_max: Duration::from_millis(timing::window_ms(300)),
+        ..options()
+    }
+}
+
 async fn cluster(shards: u32) -> Cluster {
-    let mut cluster = Cluster::new(shards, options());
+    cluster_with(shards, options()).await
+}
+
+async fn cluster_with(shards: u32, options: RaftOptions) -> Cluster {
+    let mut cluster = Cluster::new(shards, options);
     cluster.start_all().await;
     cluster
 }
@@ -143,7 +156,7 @@ async fn a_dead_leader_of_a_shard_at_rest_is_seen() {
 /// A command that goes to a leader elsewhere wakes the replica that it passes, and the leader, whom nobody unseats.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shard_that_is_wanted_wakes_and_keeps_its_leader() {
-    let cluster = cluster(2).await;
+    let cluster = cluster_with(2, stable_options()).await;
     all_rest(&cluster).await;
     let shard = ShardId(1);
     let (leader, before) = (cluster.leader_of(shard).unwrap(), term(&cluster, shard));
@@ -217,7 +230,7 @@ async fn another_life_of_the_leader_is_no_leader() {
 /// A follower that comes back hears who leads before it stands: nobody is unseated.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_comes_back_unseats_nobody() {
-    let mut cluster = cluster(1).await;
+    let mut cluster = cluster_with(1, stable_options()).await;
     let shard = ShardId(1);
     all_rest(&cluster).await;
     let (leader, before) = (cluster.leader_of(shard).unwrap(), term(&cluster, shard));
@@ -242,7 +255,11 @@ async fn a_node_that_comes_back_unseats_nobody() {
 async fn a_node_that_was_cut_off_unseats_nobody() {
     let mut stood_after = Duration::ZERO;
     for pre_vote in [false, true] {
-        let mut cluster = Cluster::new(1, RaftOptions { pre_vote, ..options() });
+        let raft = RaftOptions {
+            pre_vote,
+            ..stable_options()
+        };
+        let mut cluster = Cluster::new(1, raft);
         cluster.start_all().await;
         let (shard, auction) = open_auction(&cluster, "lamp", 3_600_000).await;
         let (leader, before) = (cluster.leader_of(shard).unwrap(), term(&cluster, shard));
@@ -367,9 +384,8 @@ async fn a_scheduled_start_wakes_its_shard() {
         Ok(())
     );
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
-    let schedule = Action::Schedule {
-        start_wall_ms: wall + 6_000,
-    };
+    let start_wall_ms = wall + timing::window_ms(6_000);
+    let schedule = Action::Schedule { start_wall_ms };
     assert_eq!(
         cluster
             .say(shard, command(&auction, "seller", "s", schedule))
@@ -387,7 +403,7 @@ async fn a_scheduled_start_wakes_its_shard() {
     };
     cluster.until("the auction starts", live).await;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
-    assert!(now >= wall + 6_000, "it started {} ms early", wall + 6_000 - now);
+    assert!(now >= start_wall_ms, "it started {} ms early", start_wall_ms - now);
     assert!(!rests(&cluster, shard));
 }
 

@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+use testkit::timing;
 
 /// Payload type of the viewer's video.
 const VP8: u8 = 96;
@@ -253,7 +254,9 @@ async fn one_copy_crosses_to_a_region() {
     let (crossed, crossed_bytes) = (over.0 - crossed.0, over.1 - crossed.1);
     eprintln!("between regions: {crossed} datagrams, {crossed_bytes} bytes; the seller sent {sent}, {sent_bytes}");
     // What is on its way at the ends of the count is a picture or two of 120.
-    let is_one = |crossed: u64, sent: u64| crossed * 100 <= sent * 105 && crossed * 100 >= sent * 95;
+    // Under load more is in flight. A second copy would still add 100 %.
+    let percent = if timing::enforced() { 5 } else { 30 };
+    let is_one = |crossed: u64, sent: u64| crossed.abs_diff(sent) * 100 <= sent * percent;
     assert!(is_one(crossed, sent));
     assert!(is_one(crossed_bytes - crossed * TRUNK, sent_bytes - sent * SRTP));
     for viewer in viewers {

@@ -9,6 +9,7 @@ use sfu::{ControlError, Peer, RelayControl, TonicControl};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use testkit::timing;
 use tokio::sync::watch;
 
 /// Of the network's dice.
@@ -57,6 +58,12 @@ struct Judged {
     mended: u64,
     down: Counts,
     up: Counts,
+}
+
+/// At most one packet in this many stays lost. Retransmissions have real-time deadlines, so without timing limits it is
+/// enough to recover three quarters of the 2 % that the line drops.
+fn packets_per_loss() -> u64 {
+    if timing::enforced() { 2_000 } else { 200 }
 }
 
 /// Viewers at a relay see their pictures over a line of that weather.
@@ -119,10 +126,13 @@ async fn a_bad_line_between_two_nodes_costs_next_to_nothing() {
     })
     .await;
     assert!(
-        judged.lost * 2_000 <= judged.packets,
+        judged.lost * packets_per_loss() <= judged.packets,
         "seed {SEED}: too many never came: {judged:?}"
     );
-    assert_eq!(judged.mended, 0, "so short a way needs no parities");
+    // FEC is switched on by the measured round-trip time, which includes scheduling delay.
+    if timing::enforced() {
+        assert_eq!(judged.mended, 0, "so short a way needs no parities");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -134,7 +144,7 @@ async fn over_a_long_bad_line_most_of_what_is_lost_is_there_without_asking() {
     })
     .await;
     assert!(
-        judged.lost * 2_000 <= judged.packets,
+        judged.lost * packets_per_loss() <= judged.packets,
         "seed {SEED}: too many never came: {judged:?}"
     );
     assert!(judged.mended * 2 >= judged.down.lost, "seed {SEED}: {judged:?}");

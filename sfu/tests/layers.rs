@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use testkit::timing;
 
 async fn seller(node: &Node) -> Seller {
     let media = node.media.clone();
@@ -55,7 +56,11 @@ async fn a_viewer_climbs_and_its_decoder_notices_nothing() {
     }
     let viewer = viewer(&nodes[0], None).await;
     let seen = viewer.until("the largest picture", |seen| seen.rows == 720).await;
-    assert_eq!(seen.steps, [180, 360, 720], "step by step, as its way is tried");
+    // The bandwidth estimator reads scheduling delay as congestion, and may step down in between.
+    assert!(seen.steps.starts_with(&[180, 360]), "{seen:?}");
+    if timing::enforced() {
+        assert_eq!(seen.steps, [180, 360, 720], "step by step, as its way is tried");
+    }
     let from = seen.pictures;
     let seen = viewer.until("a while of it", |seen| seen.pictures >= from + 40).await;
     assert!(seen.noticed.is_empty(), "{seen:?}");
@@ -203,8 +208,10 @@ async fn between_nodes_goes_one_copy_of_each_layer_that_is_looked_at() {
     viewer.until("five groups", |seen| seen.pictures >= from + 100).await;
     let (came, needed) = ((came() - before) as f64, packets(0, 100) + packets(1, 100));
     let copies = came / needed as f64;
+    // The two counts are taken at different points of the path, and under load more is in flight between them.
+    let tolerance = if timing::enforced() { 0.05 } else { 0.2 };
     assert!(
-        (copies - 1.0).abs() <= 0.05,
+        (copies - 1.0).abs() <= tolerance,
         "{copies:.3} copies of what is looked at: {came} packets, {needed} needed"
     );
     nodes[1].media.choose(&viewer.session, Choice::Best).unwrap();

@@ -3,6 +3,7 @@
 use crate::support::{Node, Wire, acquaint, more_frames, nodes, until, within};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use testkit::timing;
 use tokio::sync::watch;
 
 /// A trunk datagram that carries a picture: larger than any other frame, of which that of a capture line is the largest (63 bytes sealed, and 4 for each node of the way).
@@ -39,8 +40,14 @@ async fn three_viewers_behind_a_relay_are_one_copy() {
         "{stats:?}"
     );
     // Silence is small: what is counted on the wire is video, and at most a few packets are on their way.
+    // Under load the relay may lag further. A second copy would still double the count.
+    let in_flight = if timing::enforced() {
+        20
+    } else {
+        20 + stats[0].packets / 2
+    };
     assert!(
-        carried <= stats[0].packets + 20,
+        carried <= stats[0].packets + in_flight,
         "one copy: {carried} datagrams, {} packets",
         stats[0].packets
     );

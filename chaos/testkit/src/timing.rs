@@ -15,7 +15,14 @@ pub fn enforced() -> bool {
 
 /// An upper bound on elapsed time: `strict` when limits are [`enforced`], otherwise at least 60 s.
 ///
-/// Do not use it for an interval that the test expects to expire.
+/// For an interval that the test expects to expire, use [`window_ms`].
 pub fn limit(strict: Duration) -> Duration {
     if enforced() { strict } else { strict.max(HANG_GUARD) }
+}
+
+/// An interval that must outlast some steps of a test and then expire, such as a short auction or a request deadline:
+/// `strict_ms` when limits are [`enforced`], otherwise three times as long. The test waits for it, so it cannot be a
+/// hang guard.
+pub fn window_ms(strict_ms: u64) -> u64 {
+    if enforced() { strict_ms } else { 3 * strict_ms }
 }

@@ -17,6 +17,7 @@ use router::ports::{Freshness, PortError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use testkit::timing;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::sync::{Semaphore, oneshot, watch};
@@ -187,7 +188,7 @@ struct Pair {
 
 async fn pair(in_flight: usize) -> Pair {
     let limits = Limits {
-        deadline: Duration::from_secs(20),
+        deadline: timing::limit(Duration::from_secs(20)),
         message_max: 1 << 20,
         in_flight,
         hold: Duration::from_millis(200),

@@ -20,6 +20,7 @@ use rustls::{ClientConfig, RootCertStore};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use testkit::timing;
 use time::Duration;
 use tokio::net::TcpListener;
 use tonic::Status;
@@ -259,7 +260,8 @@ async fn a_connection_ends_with_the_first_of_its_certificates() {
     let desk = Desk::new();
     let (one, two) = (Identity::Node(1), Identity::Node(2));
     let short = |whom: &Identity| {
-        let (cert, key) = desk.issue("ca", whom, Duration::seconds(3), "short");
+        let lifetime = Duration::milliseconds(timing::window_ms(3_000).cast_signed());
+        let (cert, key) = desk.issue("ca", whom, lifetime, "short");
         Tls::open(desk.at("ca/ca.crt"), cert, key, None).unwrap()
     };
     for (what, callers) in [("the caller's", true), ("the server's", false)] {
@@ -277,7 +279,7 @@ async fn a_connection_ends_with_the_first_of_its_certificates() {
                 every.tick().await;
             }
         };
-        let within = std::time::Duration::from_secs(20);
+        let within = timing::limit(std::time::Duration::from_secs(20));
         assert!(
             tokio::time::timeout(within, ended).await.is_ok(),
             "{what} is over, and the connection stands"

@@ -646,7 +646,8 @@ mod tests {
                 follow(&group, 6).await;
                 done.send(()).unwrap();
             });
-            is_done.recv_timeout(Duration::from_secs(10)).is_ok()
+            let limit = testkit::timing::limit(Duration::from_secs(10));
+            is_done.recv_timeout(limit).is_ok()
         };
         assert!(group.has_voter(goes_on), "the group stood while a node was judged");
         host.halt().await;

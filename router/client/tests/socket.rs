@@ -8,6 +8,7 @@ use client::{BidError, Notice, Notices, Position, Socket, SocketOptions};
 use futures_util::{SinkExt, StreamExt};
 use serde_json::{Value, json};
 use std::time::Duration;
+use testkit::timing;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_tungstenite::{
     WebSocketStream, accept_async,
@@ -167,7 +168,7 @@ async fn a_bid_that_was_given_up_and_is_sent_again_says_the_same_moment() {
     let (edge, url) = Edge::start().await;
     let (socket, mut notices) = Socket::open(SocketOptions {
         nodes: vec![url],
-        bid_patience: Duration::from_millis(50),
+        bid_patience: Duration::from_millis(timing::window_ms(50)),
         ..SocketOptions::default()
     });
     socket.join("lot").await;

@@ -10,6 +10,7 @@ use crate::{
 };
 use service::Service;
 use std::time::Instant;
+use testkit::timing;
 
 #[path = "../../../.ci/services/service.rs"]
 mod service;
@@ -41,7 +42,7 @@ fn gone(place: (u64, u64)) -> ChatLine {
 
 /// Waits until the next leader would find these lines.
 async fn recalls(commons: &Commons, lines: &[(u64, u64)]) {
-    let until = Instant::now() + Duration::from_secs(20);
+    let until = Instant::now() + timing::limit(Duration::from_secs(20));
     loop {
         let found = commons.recent(&id("tea"), 9).await;
         let found: Vec<_> = found.iter().map(|line| (line.chat_epoch, line.cseq)).collect();
@@ -136,7 +137,7 @@ async fn a_server_that_hangs_or_dies_is_told_and_found_again() {
         } else {
             redis.signal(begins);
         }
-        let until = Instant::now() + Duration::from_secs(20);
+        let until = Instant::now() + timing::limit(Duration::from_secs(20));
         while commons.owe("bid", "ann", 1).await.is_none() {
             assert!(Instant::now() < until, "{ends}: {:?}", commons.ails());
         }
@@ -146,7 +147,7 @@ async fn a_server_that_hangs_or_dies_is_told_and_found_again() {
 
 /// Waits until both edges know the same people as shut out, as they go their rounds.
 async fn agree(edges: &mut [(Commons, Tokens, Denials); 2]) {
-    let until = Instant::now() + Duration::from_secs(20);
+    let until = Instant::now() + timing::limit(Duration::from_secs(20));
     loop {
         for (commons, tokens, denials) in &mut *edges {
             denials.share(commons, tokens).await;

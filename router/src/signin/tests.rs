@@ -28,6 +28,7 @@ use std::{
     },
     time::Duration,
 };
+use testkit::timing;
 use tokio::time;
 
 type Answer = Arc<dyn Fn() -> Response + Send + Sync>;
@@ -98,8 +99,12 @@ impl Liar {
     }
 
     fn oidc(&self) -> Oidc {
+        self.oidc_with_timeout(timing::limit(Duration::from_secs(2)))
+    }
+
+    fn oidc_with_timeout(&self, timeout: Duration) -> Oidc {
         Oidc::new(
-            Wire::new(Duration::from_secs(2)).unwrap(),
+            Wire::new(timeout).unwrap(),
             &self.url,
             "openid profile",
             &client(&self.url),
@@ -324,7 +329,12 @@ async fn an_issuer_without_keys_is_asked_once_in_ten_seconds_and_known_keys_stay
     ];
     for (what, answer) in table {
         let liar = Liar::start().await;
-        let (oidc, stranger, attempt) = (liar.oidc(), liar.oidc(), attempt());
+        // Only the slow issuer makes the timeout expire.
+        let connect = || match what {
+            "slow" => liar.oidc_with_timeout(Duration::from_secs(2)),
+            _ => liar.oidc(),
+        };
+        let (oidc, stranger, attempt) = (connect(), connect(), attempt());
         let proves = async |kid: &str, seed: u8| {
             let header = json!({"alg": "EdDSA", "kid": kid});
             let token = signed(&key(seed), &header, &claims(&liar.url, &attempt));
@@ -377,7 +387,8 @@ async fn naver_has_an_envelope_of_its_own() {
         .route("/oauth2.0/token", post(token))
         .route("/v1/nid/me", get(profile));
     tokio::spawn(async move { axum::serve(listener, app).await });
-    let naver = Naver::new(Wire::new(Duration::from_secs(5)).unwrap(), &url, &url, &client(&url));
+    let wire = Wire::new(timing::limit(Duration::from_secs(5))).unwrap();
+    let naver = Naver::new(wire, &url, &url, &client(&url));
     let proven = naver.prove(&attempt(), "good", None).await.unwrap();
     assert_eq!((proven.subject.as_str(), proven.name.as_deref()), ("n1", Some("안나")));
     assert!(matches!(

@@ -5,13 +5,14 @@ use auction::Rights;
 use reqwest::{Method, RequestBuilder};
 use router::Options;
 use serde_json::{Value, json};
+use testkit::timing;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 async fn open() -> Kit {
     Kit::with(Options {
         admin: true,
         image_max: 64,
-        request_ms: 300,
+        request_ms: timing::window_ms(300),
         ..options()
     })
     .await

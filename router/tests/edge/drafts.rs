@@ -7,6 +7,7 @@ use reqwest::Method;
 use router::{Options, Ports};
 use serde_json::{Value, json};
 use std::time::Duration;
+use testkit::timing;
 use tokio::time::{sleep, timeout};
 
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -48,7 +49,9 @@ async fn who_deletes_anothers_draft_is_written_down_though_the_answer_was_lost()
             sleep(Duration::from_millis(50)).await;
         }
     };
-    let deeds = timeout(PATIENCE, deeds).await.expect("it is written down");
+    let deeds = timeout(timing::limit(PATIENCE), deeds)
+        .await
+        .expect("it is written down");
     let deed: Value = serde_json::from_str(&deeds[0].body).unwrap();
     assert_eq!(
         (deeds.len(), &deed["who"], &deed["what"]),

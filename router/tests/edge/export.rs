@@ -19,6 +19,7 @@ use router::{
 };
 use serde_json::{Value, json};
 use std::sync::Arc;
+use testkit::timing;
 
 #[tokio::test]
 async fn an_account_s_export_leaves_nothing_out() {
@@ -33,7 +34,7 @@ async fn an_account_s_export_leaves_nothing_out() {
     let (archive, options) = (
         Some(archive),
         Options {
-            deadline_ms: 200,
+            deadline_ms: timing::window_ms(200),
             ..options()
         },
     );

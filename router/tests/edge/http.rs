@@ -5,6 +5,8 @@ use auction::Rights;
 use reqwest::Method;
 use router::Options;
 use serde_json::{Value, json};
+use std::time::{Duration, Instant};
+use testkit::timing;
 
 #[tokio::test]
 async fn an_auction_from_draft_to_sold() {
@@ -318,7 +320,7 @@ async fn a_page_that_is_slow_holds_up_no_other() {
         ("limit=1".into(), "over0"),
     ] {
         let asked = format!("{path}&{wish}");
-        let got = tokio::time::timeout(std::time::Duration::from_secs(20), kit.get(&asked)).await;
+        let got = tokio::time::timeout(timing::limit(Duration::from_secs(20)), kit.get(&asked)).await;
         assert_eq!(ids(&got.expect("an answer in time").1), [want], "{wish}");
     }
     kit.fake.hold_over(None);
@@ -616,19 +618,20 @@ async fn limits_answer_429_with_a_time_to_wait() {
     let bidder = kit.guest("bidder").await;
     let (status, body) = kit.call(Method::POST, "/api/v1/auth/guest", None, json!({})).await;
     assert_eq!((status.as_u16(), &body["code"]), (429, &json!("rate")));
+    let (began, mut extra) = (Instant::now(), 0);
     for n in 0..4 {
         assert_eq!(kit.bid("none", &bidder, &format!("k{n}"), 1).await.0, 404);
     }
-    let request = kit
-        .http
-        .post(kit.url("/api/v1/auctions/none/bids"))
-        .bearer_auth(&bidder.token);
-    let response = request
-        .header("idempotency-key", "k")
-        .json(&json!({"amount": 1}))
-        .send()
-        .await
-        .unwrap();
+    // The bucket regains one token a second: that many extra bids may pass, and no more.
+    let response = loop {
+        let request = kit.http.post(kit.url("/api/v1/auctions/none/bids"));
+        let request = request.bearer_auth(&bidder.token).header("idempotency-key", "k");
+        let response = request.json(&json!({"amount": 1})).send().await.unwrap();
+        extra += 1;
+        if response.status() != 404 || extra > began.elapsed().as_secs() {
+            break response;
+        }
+    };
     assert_eq!(
         (
             response.status().as_u16(),
@@ -642,8 +645,8 @@ async fn limits_answer_429_with_a_time_to_wait() {
 async fn a_client_that_dribbles_its_request_is_let_go() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let kit = Kit::with(Options {
-        head_ms: 50,
-        request_ms: 100,
+        head_ms: timing::window_ms(50),
+        request_ms: timing::window_ms(100),
         ..options()
     })
     .await;
@@ -661,7 +664,7 @@ async fn a_client_that_dribbles_its_request_is_let_go() {
         let mut stream = tokio::net::TcpStream::connect(kit.addr).await.unwrap();
         stream.write_all(sent.as_bytes()).await.unwrap();
         let mut rest = Vec::new();
-        let end = tokio::time::timeout(std::time::Duration::from_secs(20), stream.read_to_end(&mut rest)).await;
+        let end = tokio::time::timeout(timing::limit(Duration::from_secs(20)), stream.read_to_end(&mut rest)).await;
         assert!(end.is_ok(), "held for ever: {sent}");
         let rest = String::from_utf8_lossy(&rest);
         let known = answers.iter().any(|answer| {

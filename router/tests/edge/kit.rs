@@ -7,6 +7,7 @@ use reqwest::{Method, StatusCode};
 use router::{Edge, Options, Ports, Secret, payments::Payments};
 use serde_json::{Value, json};
 use std::{net::SocketAddr, sync::Arc, time::Duration};
+use testkit::timing;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, tungstenite::Message};
 
@@ -227,7 +228,7 @@ impl Ws {
     /// The next frame, or the close code as `{"closed": code}`.
     pub(crate) async fn next(&mut self) -> Value {
         loop {
-            let message = tokio::time::timeout(PATIENCE, self.stream.next())
+            let message = tokio::time::timeout(timing::limit(PATIENCE), self.stream.next())
                 .await
                 .expect("a frame in time");
             match message {

@@ -18,6 +18,7 @@ use std::{
     },
     time::{Duration, Instant},
 };
+use testkit::timing;
 use tokio::sync::Notify;
 
 /// Where a buyer's money is.
@@ -160,7 +161,10 @@ async fn money_goes_back_of_which_no_order_heard() {
 async fn until(what: &str, is: impl Fn() -> bool) {
     let began = Instant::now();
     while !is() {
-        assert!(began.elapsed() < Duration::from_secs(20), "never: {what}");
+        assert!(
+            began.elapsed() < timing::limit(Duration::from_secs(20)),
+            "never: {what}"
+        );
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

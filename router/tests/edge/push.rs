@@ -19,6 +19,7 @@ use reqwest::Method;
 use router::Options;
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use testkit::timing;
 use tokio::{net::TcpListener, sync::mpsc, time::timeout};
 use web_push_native::{
     Auth, decrypt,
@@ -74,7 +75,10 @@ impl Browser {
 
     /// What it would show.
     async fn next(&mut self) -> Value {
-        let (headers, body) = timeout(PATIENCE, self.heard.recv()).await.unwrap().unwrap();
+        let (headers, body) = timeout(timing::limit(PATIENCE), self.heard.recv())
+            .await
+            .unwrap()
+            .unwrap();
         assert_eq!(headers["content-encoding"], "aes128gcm");
         assert!(headers["authorization"].to_str().unwrap().starts_with("vapid t="));
         let text = decrypt(body.to_vec(), &self.key, &Auth::from(AUTH)).unwrap();

@@ -6,6 +6,7 @@ use futures_util::{SinkExt, StreamExt};
 use router::Options;
 use serde_json::{Value, json};
 use std::time::Duration;
+use testkit::timing;
 
 async fn live(kit: &Kit) -> Guest {
     let seller = kit.guest("seller").await;
@@ -253,7 +254,7 @@ async fn a_slow_viewer_falls_to_the_newest_state_and_slows_nobody() {
     let mut last: Option<u64> = None;
     let (mut states, mut snaps) = (0, 0);
     while last != Some(at) {
-        let message = tokio::time::timeout(Duration::from_secs(20), slow.next())
+        let message = tokio::time::timeout(timing::limit(Duration::from_secs(20)), slow.next())
             .await
             .expect("a frame in time");
         let text = message.unwrap().unwrap().into_text().unwrap();

@@ -4,6 +4,7 @@ use crate::kit::{Kit, options};
 use auction::Reply;
 use router::Options;
 use serde_json::json;
+use testkit::timing;
 
 #[tokio::test]
 async fn a_change_of_leader_costs_one_redirect() {
@@ -82,7 +83,7 @@ async fn the_leaders_death_is_not_shown_to_the_bidder() {
 #[tokio::test]
 async fn only_the_deadline_ends_the_asking() {
     let kit = Kit::with(Options {
-        deadline_ms: 200,
+        deadline_ms: timing::window_ms(200),
         ..options()
     })
     .await;

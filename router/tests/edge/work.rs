@@ -26,6 +26,7 @@ use std::{
     sync::{Arc, OnceLock},
     time::{Duration, SystemTime},
 };
+use testkit::timing;
 use tokio::time::{Instant, timeout};
 
 /// 64 red pixels by 64, as PNG.
@@ -124,7 +125,7 @@ async fn what_was_given_up_is_tried_anew_and_becomes_ready() {
     assert_eq!(work(&kit, &olga, "").await["items"], json!([]));
     assert_eq!(retry(&kit, &olga, "tea/photo").await, (409, "not_given_up".into()));
     // Who it was is written down.
-    let deed = timeout(PATIENCE, deed(&archive)).await.unwrap();
+    let deed = timeout(timing::limit(PATIENCE), deed(&archive)).await.unwrap();
     assert_eq!(
         (&deed["who"], &deed["what"]),
         (&json!("olga"), &json!("retry photo of tea"))

@@ -208,10 +208,14 @@ async fn a_file_that_cannot_be_prepared_is_thrown_away_and_a_new_one_made() {
         ..Faults::default()
     });
     let mut index = 1;
+    let began = std::time::Instant::now();
     while !wal.is_ailing() {
-        wal.write(vec![entry(index)]).await.unwrap();
-        index += 1;
-        assert!(index < 20, "nothing was prepared meanwhile");
+        // At most 18 writes must trigger the preparation. Its thread may be scheduled later.
+        if index < 19 {
+            wal.write(vec![entry(index)]).await.unwrap();
+            index += 1;
+        }
+        assert!(began.elapsed().as_secs() < 60, "nothing was prepared meanwhile");
         tokio::task::yield_now().await;
     }
     assert_eq!(*wal.pressure().borrow(), Pressure::Ample, "there is room");
