@@ -467,11 +467,11 @@ fn quoted(text: &str) -> Vec<String> {
     text.split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
-/// `docs/evidence.md` names a test or a file for each claim: they must be there.
+/// `docs/guarantees.md` names a test or a file for each claim: they must be there.
 #[test]
 fn what_is_named_as_evidence_exists() {
     let texts: Vec<String> = sources().into_iter().map(|source| source.text).collect();
-    let page = std::fs::read_to_string(root().join("docs/evidence.md")).unwrap();
+    let page = std::fs::read_to_string(root().join("docs/guarantees.md")).unwrap();
     let words = quoted(&page).into_iter().filter(|word| !word.contains(' '));
     let (files, words): (BTreeSet<String>, BTreeSet<String>) = words.partition(|word| word.contains('/'));
     let tests: Vec<&String> = words.iter().filter(|word| word.contains('_')).collect();
