@@ -157,8 +157,8 @@ fn follow_to_the_end(parent: u32) -> Result<()> {
 fn runtime() -> Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_multi_thread()
         // Else a task in the threads' common queue waits while tasks of their own wake each other: with a thousand busy
-        // sockets that was the slowest hundredth of all bids (docs/benchmarks.md). By turns: with 1 the threads' own tasks wait
-        // for as long as the common queue has any, which under a crowd was ten seconds.
+        // sockets that was the slowest hundredth of all bids (docs/architecture.md). By turns: with 1 the threads' own
+        // tasks wait for as long as the common queue has any, which under a crowd was ten seconds.
         .global_queue_interval(2)
         .enable_all()
         .build()

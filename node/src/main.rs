@@ -35,7 +35,7 @@ mod wiring;
 
 use std::process::ExitCode;
 
-/// A bid makes some dozens of small allocations, freed on other threads than they were made on (docs/decisions/0024).
+/// A bid makes some dozens of small allocations, freed on other threads than they were made on (docs/architecture.md).
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -169,8 +169,8 @@ async fn a_node_whose_clock_strays_leads_nothing_until_it_is_good() {
         }
         n += 1;
         assert_eq!(bid(&cluster, shard, &auction, n).await.outcome, Ok(()));
-        // A shard whose leader goes silent on a crowded machine may elect it, as nobody refuses it a vote (decision 0019): then it
-        // hands that over, too.
+        // A shard whose leader goes silent on a crowded machine may elect it, as nobody refuses it a vote
+        // (docs/design/replication.md): then it hands that over, too.
         let rid = format!("nothing stays with it while it is {name}");
         cluster.until(&rid, |c| led_by(c, ODD).is_empty()).await;
         crystal.set(RIGHT, 0);

@@ -1,7 +1,7 @@
 //! A UDP socket that many threads send by and one task reads.
 //!
 //! The runtime is asked to say when something can be read, and nothing else. A runtime's own UDP socket also hears each time that
-//! there is room to send again: with each picture, for every viewer (docs/decisions/0043).
+//! there is room to send again: with each picture, for every viewer (docs/design/media.md).
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};

@@ -1,8 +1,9 @@
 //! `rushroom-history/1`: what a run under test writes down, as types; reading many files as one, writing one.
 //!
-//! JSON Lines, an object a line; what doesn't apply is absent. Times are ns of the harness's CLOCK_MONOTONIC. This file is the form's
-//! document. What is called *ours* was added later, is optional, and means nothing to a reader that doesn't know it. A record remembers where it stands (file and
-//! line), because a violation is only worth something together with the lines that show it.
+//! JSON Lines, an object a line; what doesn't apply is absent. Times are ns of the harness's CLOCK_MONOTONIC. The
+//! format is described in `docs/history-format.md`. What is called *ours* was added later, is optional, and means
+//! nothing to a reader that doesn't know it. A record remembers where it stands (file and line), because a violation is
+//! only worth something together with the lines that show it.
 //!
 //! Deliberately absent: meaning. `book` relates records to each other, `check` judges them.
 

@@ -69,7 +69,7 @@ const RUNS: [(&str, &[usize]); 5] = [
 ];
 
 /// Name, whose, over whose, clients. The first five set us beside each peer as it is meant to be run; four of them have an
-/// aim (`docs/benchmarks.md`): etcd's at 256 and 1,024, and both of the queue's. The other six are closer to like beside like:
+/// aim: etcd's at 256 and 1,024, and both of the queue's. The other six are closer to like beside like:
 /// a connection for every client (`etcd_each`), one Raft group each (`ours_one`), and both.
 const RATIOS: [(&str, &str, &str, usize); 11] = [
     ("ratio_etcd_64", "ours", "etcd", 64),

@@ -56,7 +56,7 @@ pub struct TimeRule {
     pub rush: Option<Rush>,
     /// Extend when a bid comes close to the end.
     pub soft_close: Option<SoftClose>,
-    // Sudden death is this rule with neither: the end stands (docs/decisions/0064).
+    // Sudden death is this rule with neither: the end stands (docs/design/clock.md).
 }
 
 /// 'A raise of 1 % cuts N % of the time left, at most M %, never below the floor.'

@@ -14,7 +14,7 @@
 //! spoils no slot.
 //!
 //! **Drift.** Between two kept words the offset changed by *surely* more than `stray_ms`: errors of both are taken off
-//! first, so a slow network can't accuse anybody. 50 ms in 10 s is the half per cent of the design; a rate of 1.1 shows in
+//! first, so a slow network can't accuse anybody. 50 ms in 10 s is the half per cent of G5; a rate of 1.1 shows in
 //! one second, a step of 2 s at the next word.
 //!
 //! **Who.** A difference has two ends. A node strays if more than half of its peers (and at least two) say so in the same

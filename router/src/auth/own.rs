@@ -2,7 +2,7 @@
 //!
 //! **Checked by signing again.** An Ed25519 signature has no chance in it: the same key and the same words give the same 64 bytes. Every node has
 //! the key, so a token is ours exactly if we would write it like this. That is a quarter of the work of a verification by the public half
-//! (docs/decisions/0062), which is for everybody else (`/.well-known/jwks.json`).
+//! (docs/design/edge.md), which is for everybody else (`/.well-known/jwks.json`).
 
 use crate::options::Secret;
 use aws_lc_rs::{

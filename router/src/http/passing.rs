@@ -1,8 +1,9 @@
 //! The lists that all auctions leave in the end, `live` and `scheduled`, where the archive is a database.
 //!
-//! There each row that has left is a tombstone, and whoever reads the list walks over those of the whole day (docs/decisions/0065). But which
-//! auctions are in these lists their shards know, and better. All that the archive has to add is when each began, and that never changes. So
-//! an edge reads the list once, and from then on asks for each newcomer by its id.
+//! There each row that has left is a tombstone, and whoever reads the list walks over those of the whole day
+//! (docs/design/storage.md). But which auctions are in these lists their shards know, and better. All that the archive
+//! has to add is when each began, and that never changes. So an edge reads the list once, and from then on asks for
+//! each newcomer by its id.
 
 use super::{read::listed, search::away};
 use crate::{edge::State, problem::Problem, shared::Shared};

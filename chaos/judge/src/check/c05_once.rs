@@ -1,7 +1,7 @@
 //! C5, once: an id acts at most once, and all that is told of it agrees: one verdict, as long as it is remembered.
 //!
-//! Source: G6, and 0028 for ids that are forgotten. An id belongs to its bidder and auction. The same id with another body is
-//! refused (`dup_body`), so every `ok` under an id names the amount that the log has.
+//! Source: G6, and `docs/design/clock.md` for ids that are forgotten. An id belongs to its bidder and auction. The same
+//! id with another body is refused (`dup_body`), so every `ok` under an id names the amount that the log has.
 //!
 //! ```text
 //!   accepted                      the same for ever: any refusal of it is a breach, however late

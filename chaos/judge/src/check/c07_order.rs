@@ -1,7 +1,7 @@
 //! C7, one order: linearizable, by version witness.
 //!
-//! Source: G2; research on checks ("pairwise conditions suffice: order by (version, write first, then call) is then a
-//! legal linearization"). Every answer carries the version that it served, so no search is needed: what starts after
+//! Source: G2 (pairwise conditions suffice: order by (version, write first, then call) is then a
+//! legal linearization). Every answer carries the version that it served, so no search is needed: what starts after
 //! version v was visible to anyone (an answer, an event at a viewer) must see at least v; a write must make more than v.
 //! Nobody sees a version before its bid was called. What a version is said to contain is what the log has.
 //!

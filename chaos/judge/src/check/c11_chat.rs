@@ -1,10 +1,10 @@
 //! C11, chat: within a chat epoch all viewers see one order without a gap, and each sender's lines in the order said.
 //!
-//! Source: design 9; `rushroom-history/1`: `cseq` is a line's place within `chat_epoch`; `docs/api/websocket.md`: a joiner gets
-//! the newest lines, then *each* new one. So within a connection and an epoch places follow each other without a gap, from
-//! the first one seen. A new leader starts a new epoch; lines may be lost with the old one (chat is not money), so where an
-//! epoch ends and where the next begins isn't asked. Nor is what a snapshot in mid-way jumped over: it says that the viewer
-//! had fallen behind.
+//! Source: `docs/history-format.md`: `cseq` is a line's place within `chat_epoch`; `docs/api/websocket.md`: a joiner
+//! gets the newest lines, then *each* new one. So within a connection and an epoch places follow each other without a
+//! gap, from the first one seen. A new leader starts a new epoch; lines may be lost with the old one (chat is not
+//! money), so where an epoch ends and where the next begins isn't asked. Nor is what a snapshot in mid-way jumped over:
+//! it says that the viewer had fallen behind.
 
 use super::Outcome;
 use crate::{

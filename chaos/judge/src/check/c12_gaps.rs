@@ -1,7 +1,7 @@
 //! C12, availability: the longest time without a definite answer while someone waited, and (in `video`) the longest that
 //! a viewer's picture stood still.
 //!
-//! Source: G9, G10; goals in research on reliability. A figure always; a promise where the run's meta names a limit
+//! Source: G9, G10 (`docs/guarantees.md`). A figure always; a promise where the run's meta names a limit
 //! (`rto_max_ms`, `frozen_max_ms`), because what is allowed depends on the faults of the plan.
 
 mod video;

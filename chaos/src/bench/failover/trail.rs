@@ -13,7 +13,7 @@
 
 use std::time::{Duration, Instant};
 
-/// As far as a clock may be ahead of what a majority has (design G5).
+/// As far as a clock may be ahead of what a majority has (G5 in `docs/guarantees.md`).
 const HOLD_MS: f64 = 200.0;
 /// A new leader's clock stands for so long.
 const GRACE_MS: f64 = 150.0;

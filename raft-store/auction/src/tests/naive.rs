@@ -1,7 +1,7 @@
 //! Against the dumbest auction that keeps the rules: `u128` everywhere, ifs instead of tables, no indexes.
 //!
-//! It is written from the rules (design, section 5) and from the clock's reference model, not from `auction.rs`. Both get
-//! the same commands; every answer and every event must be the same.
+//! It is written from the rules (`docs/auction-rules.md`) and from the clock's reference model, not from `auction.rs`.
+//! Both get the same commands; every answer and every event must be the same.
 
 use super::*;
 

@@ -10,8 +10,8 @@
 //!   faults: crash, freeze, cut, no quorum, slow commits, election, rejection, an outcome that is told as unknown
 //! ```
 //!
-//! After each schedule `checks` looks for broken promises, by the names of the reference model (`clock_model.py` of the
-//! design): agree, repack, monotone, fast, in_time, interregnum, eaten, given, late, once, hang, declared.
+//! After each schedule `checks` looks for broken promises, by the names of the reference model (`clock_model.py` in the
+//! tests of `auction`): agree, repack, monotone, fast, in_time, interregnum, eaten, given, late, once, hang, declared.
 //!
 //! A check is worth something only if it fails for the mistake that it is for. So the code under test knows some mistakes
 //! (`Plant`: all of the model's that concern a leader), and a test shows that each of them is caught. Those of `apply` are

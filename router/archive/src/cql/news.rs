@@ -1,4 +1,5 @@
-//! Which lists were written to: one question in place of one for each list that somebody reads (docs/decisions/0066).
+//! Which lists were written to: one question in place of one for each list that somebody reads
+//! (docs/design/storage.md).
 //!
 //! ```text
 //!   a node that writes:  rows of lists, then its one row of `news`: how many lists it ever wrote to, and the last of them
