@@ -4,11 +4,6 @@
 //! types live beside the domain's users (`codec`, `grpc`), so that a core never learns of an encoding. What lies
 //! under `log/v1` is written to disks: never renumber, never reuse a number.
 
-#[cfg(not(tokio_unstable))]
-compile_error!(
-    "build with `--cfg tokio_unstable` (set once in .cargo/config.toml): is a RUSTFLAGS variable overriding it?"
-);
-
 /// What lies in logs and snapshots.
 #[allow(missing_docs, unreachable_pub, clippy::all)]
 pub mod log {

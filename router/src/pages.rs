@@ -1,8 +1,7 @@
 //! The web page, embedded in the binary.
 //!
 //! Files whose name bears a hash of their content (`assets/…`) may be kept forever; everything else is asked for again, by
-//! ETag. A path that names no file is a route of the page itself: it gets `index.html`. If the page was not built, a
-//! plain placeholder says how (`build.rs`).
+//! ETag. A path that names no file is a route of the page itself: it gets `index.html`.
 
 use axum::{
     body::Body,
@@ -11,9 +10,8 @@ use axum::{
 };
 use rust_embed::{EmbeddedFile, RustEmbed};
 
-#[derive(RustEmbed)]
-#[folder = "web/dist"]
-struct Dist;
+// Defines `Dist`, the files of the web app that `build.rs` built.
+include!(concat!(env!("OUT_DIR"), "/dist.rs"));
 
 pub(crate) fn page(path: &str, asked: &HeaderMap) -> Response {
     let path = path.trim_start_matches('/');

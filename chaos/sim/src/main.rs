@@ -18,6 +18,11 @@
 //! fast or slow, and only the wall's clock steps. What a step does is tested in `raft-store`, in virtual time
 //! (`src/clock/compare/tests.rs`) and on real hosts (`tests/clock_fleet.rs`).
 
+#[cfg(not(tokio_unstable))]
+compile_error!(
+    "the simulator needs `--cfg tokio_unstable`, which .cargo/config.toml sets: is a RUSTFLAGS variable overriding it?"
+);
+
 mod clocks;
 mod cluster;
 mod dark;

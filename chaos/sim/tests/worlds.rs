@@ -1,6 +1,6 @@
 //! `chaos-sim` as a program: a seed is the same world each time, and a world with a mistake in it is found out.
 //!
-//! A test of a build of its own (`--features sim/world`): `.ci/stages sim` makes and runs it.
+//! Needs `--features sim/world`, which the `unit` stage of `make test` turns on.
 
 #![allow(clippy::unwrap_used)]
 
