@@ -64,6 +64,9 @@ pub(crate) struct Demo {
     /// Where the script writes what it found, as JSON.
     #[arg(long, value_name = "FILE", requires = "script")]
     report: Option<PathBuf>,
+    /// Check outcomes only: the script reports its latencies, but does not fail on them.
+    #[arg(long, requires = "script")]
+    no_latency_limits: bool,
     /// About how long the script takes; the show stops after it.
     #[arg(long)]
     seconds: Option<u64>,
@@ -139,7 +142,7 @@ async fn script(demo: &Demo, cluster: &mut Cluster, door: &Door) -> Result<ExitC
         std::fs::write(path, &text).with_context(|| format!("writing {}", path.display()))?;
     }
     told(demo, &text)?;
-    let broken = report.broken();
+    let broken = report.failures(!demo.no_latency_limits);
     for line in &broken {
         crate::cli::complain(line);
     }

@@ -50,8 +50,30 @@ const CLOCK_STEP_MS_MAX: u64 = 400;
 const FRAMES_MIN: u64 = 15;
 
 impl Report {
-    /// The promises that did not hold, each a line.
-    pub(super) fn broken(&self) -> Vec<String> {
+    /// One line for each failed check. Latency limits depend on the machine, so the caller may leave them out.
+    pub(super) fn failures(&self, latency_limits: bool) -> Vec<String> {
+        let mut failures = self.wrong_outcomes();
+        if latency_limits {
+            failures.extend(self.exceeded_limits());
+        }
+        failures
+    }
+
+    fn exceeded_limits(&self) -> impl Iterator<Item = String> {
+        [
+            // A missing failover time is already reported as a wrong outcome.
+            ("failover_ms", self.failover_ms.or(Some(0)), FAILOVER_MS_MAX),
+            ("close_late_ms_max", self.close_late_ms_max, CLOSE_LATE_MS_MAX),
+            ("clock_step_ms", self.clock_step_ms, CLOCK_STEP_MS_MAX),
+        ]
+        .into_iter()
+        .filter_map(|(name, value, max)| match value {
+            Some(value) => (value > max).then(|| format!("{name} is {value}, above {max}")),
+            None => Some(format!("{name} could not be measured")),
+        })
+    }
+
+    fn wrong_outcomes(&self) -> Vec<String> {
         let mut broken = Vec::new();
         let mut must = |holds: bool, what: String| {
             if !holds {
@@ -74,13 +96,7 @@ impl Report {
             self.hash_chain_ok,
             "a hash chain doesn't hold, or replicas differ".into(),
         );
-        let mut bound = |name: &str, value: Option<u64>, max: u64| match value {
-            Some(value) => must(value <= max, format!("{name} is {value}, above {max}")),
-            None => must(false, format!("{name} could not be measured")),
-        };
-        bound("failover_ms", self.failover_ms, FAILOVER_MS_MAX);
-        bound("close_late_ms_max", self.close_late_ms_max, CLOSE_LATE_MS_MAX);
-        bound("clock_step_ms", self.clock_step_ms, CLOCK_STEP_MS_MAX);
+        must(self.failover_ms.is_some(), "no bid was accepted after the kill".into());
         for (frames, whose) in [
             (self.frames_before_kill, "frames before the kill"),
             (self.frames_after_kill, "frames after the kill"),
@@ -150,7 +166,7 @@ mod tests {
 
     #[test]
     fn each_promise_is_checked() {
-        assert_eq!(good().broken(), Vec::<String>::new());
+        assert_eq!(good().failures(true), Vec::<String>::new());
         let table: &[fn(&mut Report)] = &[
             |r| r.accepted = 0,
             |r| r.acked_lost = 1,
@@ -174,8 +190,21 @@ mod tests {
         for (i, break_it) in table.iter().enumerate() {
             let mut report = good();
             break_it(&mut report);
-            assert_eq!(report.broken().len(), 1, "row {i}");
+            assert_eq!(report.failures(true).len(), 1, "row {i}");
         }
+    }
+
+    #[test]
+    fn without_latency_limits_only_outcomes_fail() {
+        let mut report = Report {
+            failover_ms: Some(9_000),
+            close_late_ms_max: Some(9_000),
+            clock_step_ms: None,
+            ..good()
+        };
+        assert_eq!(report.failures(false), Vec::<String>::new());
+        report.failover_ms = None;
+        assert_eq!(report.failures(false), ["no bid was accepted after the kill"]);
     }
 
     #[test]
