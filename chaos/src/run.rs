@@ -86,7 +86,7 @@ pub(crate) async fn run(path: &Path, dir: &Path, seed: Option<u64>, out: &mut St
         "panics": panics, "bids": failed.bids, "failed_bids": failed.never, "repeated_bids": failed.again, "replay": format!("chaos run {} --out DIR --seed {seed}", path.display()), "check": report.json(),
     });
     std::fs::write(dir.join("report.json"), serde_json::to_string_pretty(&json)?)?;
-    if plan.upgrade_to.is_some() && failed.never > 0 {
+    if plan.has_rolling_restart() && failed.never > 0 {
         out.push_str("fail: a roll must not cost a bid\n");
         return Ok(Status::Fail);
     }

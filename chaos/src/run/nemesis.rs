@@ -83,7 +83,7 @@ async fn one(
     tell("start");
     let settle = Duration::from_millis(fault.for_ms);
     match fault.f {
-        FaultKind::Roll => roll::all(cluster, api, settle).await?,
+        FaultKind::Roll => roll::all(cluster, api, settle, plan.upgrade_to).await?,
         FaultKind::Upgrade => roll::upgrade(plan.upgrade_to.context("upgrade to what?")?, cluster, settle).await?,
         _ => break_and_mend(fault, &targets, cluster, api).await?,
     }

@@ -32,6 +32,12 @@ pub(crate) struct Plan {
     pub(crate) faults: Vec<Fault>,
 }
 
+impl Plan {
+    pub(crate) fn has_rolling_restart(&self) -> bool {
+        self.faults.iter().any(|fault| fault.f == FaultKind::Roll)
+    }
+}
+
 /// The edge's default: a viewer that is further behind is told to start over (`viewer_lag_max`).
 fn window() -> u64 {
     256

@@ -7,8 +7,9 @@
 //!          the old build refuses its folder, and is refused as a newcomer, each with [version_newer]
 //! ```
 //!
-//! The two builds are one tree, built with and without the feature `next` of `node`. Its rules differ in one thing: a bid of
-//! more than a thousand times the least next one is refused from rules 3 on.
+//! In the `roll` plan the two builds are one tree, with and without the `next` feature of `node`. Their rules differ in one
+//! thing: from rules 3 on, a bid of more than a thousand times the minimum is refused. The `from-release` plan starts
+//! from a build of the last release and only restarts the nodes, because it sets no `upgrade_to`.
 //!
 //! Deliberately absent: what people saw meanwhile. That is in the history, and the checks judge it.
 
@@ -33,7 +34,7 @@ const CODE: &str = "[version_newer]";
 
 fn next_binary() -> Result<PathBuf> {
     let path = std::env::var_os("RUSHROOM_NEXT_BIN")
-        .context("RUSHROOM_NEXT_BIN must name a node that was built with `--features next` (see `make roll`)")?;
+        .context("RUSHROOM_NEXT_BIN must name the `rushroom` binary to upgrade to (see `make roll`)")?;
     Ok(path.into())
 }
 
@@ -46,7 +47,9 @@ fn admin(binary: &Path, grpc: &str, words: &str) -> Result<Output> {
 }
 
 /// Restarts all nodes with the next build, one after the other.
-pub(super) async fn all(cluster: &mut Cluster, api: &Api, settle: Duration) -> Result<()> {
+///
+/// If the plan raises the cluster version later (`upgrade_to`), that upgrade must be refused while old builds still run.
+pub(super) async fn all(cluster: &mut Cluster, api: &Api, settle: Duration, upgrade_to: Option<u32>) -> Result<()> {
     let next = next_binary()?;
     cluster.use_binary(&next);
     for id in 1..=3 {
@@ -54,8 +57,8 @@ pub(super) async fn all(cluster: &mut Cluster, api: &Api, settle: Duration) -> R
         cluster.spawn(id)?;
         cluster.ready(id, api, NODE_MAX).await?;
         tracing::info!(node = id, "runs the next build");
-        if id == 1 {
-            let refused = admin(&next, &cluster.grpc(1)?, "cluster upgrade --to 5")?;
+        if let (1, Some(to)) = (id, upgrade_to) {
+            let refused = admin(&next, &cluster.grpc(1)?, &format!("cluster upgrade --to {to}"))?;
             let told = String::from_utf8_lossy(&refused.stderr).into_owned();
             ensure!(
                 !refused.status.success() && told.contains(CODE),
