@@ -1,0 +1,192 @@
+"""Commands, flags and their environment variables, for programs built with clap.
+
+Help text supplies defaults and required arguments. Whether a released name or value works is decided by the program's
+parser, so hidden aliases pass. Every probe ends in `--help`, so no command runs.
+"""
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+from .program import Outcome, check_each, run
+from .snapshot import Json
+
+PROGRAMS = ("rushroom", "chaos", "chaos-sim")
+# Help text omits these. The recorder checks their number against the sources.
+HIDDEN_COMMANDS = {"rushroom wal": ["bench"], "chaos bench": ["storm-load"]}
+HIDDEN_FLAGS = {"rushroom node": ["--die-with"]}
+# The parser takes any text for these. A realistic value keeps passing if a later release validates them earlier.
+EXAMPLES = {
+    "chaos alerts --only": "slow",
+    "chaos bench media --only": "str0m",
+    "chaos bench peers --only": "etcd",
+    "chaos-sim --plant": "all",
+    "rushroom admin backup --to": "file:///backups",
+    "rushroom admin backup list #1": "file:///backups",
+    "rushroom admin backup verify #1": "file:///backups",
+    "rushroom admin node join #1": "id=4 zone=a region=local grpc=[::1]:9 http=http://[::1]:9 trunk=[::1]:9",
+    "rushroom admin restore --from": "file:///backups",
+    "rushroom config check --set": "node.id=1",
+    "rushroom node --set": "node.id=1",
+}
+
+ENTRY = re.compile(
+    r"^(?:  (-\w)(?:, |(?= |$))|      (?=--)|  (?=[<\[]))(--[\w-]+)?(?:\.\.\.)?( ?\[?=?[<\[]\S+)?", re.MULTILINE
+)
+
+
+def _probe(directory: Path, command: str, *arguments: str) -> Outcome:
+    program, *path = command.split()
+    return run(directory / program, *path, *arguments, "--help")
+
+
+def parse_help(text: str) -> Json:
+    """Returns the arguments by name; a positional argument is named by its position, as in `#1`."""
+    usage, _, rest = text.partition("Usage: ")[2].partition("\n")
+    mandatory = re.sub(r"\[[^\]]*\]", "", usage).split()
+    arguments: Json = {}
+    entries = list(ENTRY.finditer(rest))
+    for entry, end in zip(entries, [*(following.start() for following in entries[1:]), len(rest)], strict=True):
+        short, long, value = entry.groups()
+        details = rest[entry.end() : end]
+        name = long or short or f"#{sum(name.startswith('#') for name in arguments) + 1}"
+        values = re.search(r"\[possible values: ([^\]]*)\]", details)
+        listed = re.findall(r"^ +- ([\w-]+)", details.partition("Possible values:")[2], re.MULTILINE)
+        properties = {
+            "short": short if long else None,
+            "takes_value": bool(value),
+            "required": value.startswith("<") if name.startswith("#") else name in mandatory,
+            "values": values[1].split(", ") if values else listed,
+            "default": "".join(re.findall(r"\[default: ([^\]]*)\]", details)[-1:]),
+            "variable": "".join(re.findall(r"\[env: (\w+)", details)),
+        }
+        arguments[name] = {key: value for key, value in properties.items() if value}
+    commands = re.findall(r"^  (\w[\w-]*)", rest.partition("Commands:\n")[2].partition("\n\n")[0], re.MULTILINE)
+    # A required choice among flags is shown as `<--one <X>|--other>`.
+    needs = {"a subcommand": "<COMMAND>" in mandatory, "one of a group of flags": "<--" in " ".join(mandatory)}
+    return {"arguments": arguments, "commands": commands, "needs": [what for what, needed in needs.items() if needed]}
+
+
+def _find_flag(directory: Path, command: str, flag: str, listed: Json) -> tuple[str, Json] | None:
+    """Identifies a flag that the help text omits. The parser's error names the flag that an alias stands for."""
+    outcome = _probe(directory, command, flag)
+    takes_value = not outcome.ok
+    if outcome.ok:
+        outcome = _probe(directory, command, f"{flag}=x")
+    if not (named := re.search(r"(?:value is required|unexpected value 'x') for '(--[\w-]+)", outcome.stderr)):
+        return None
+    return named[1], listed.get(named[1], {"takes_value": True} if takes_value else {})
+
+
+def describe(directory: Path) -> Json:
+    commands: Json = {}
+    arguments: Json = {}
+    pending = list(PROGRAMS)
+    while pending:
+        command = pending.pop()
+        outcome = _probe(directory, command)
+        if not outcome.ok:
+            raise RuntimeError(f"`{command} --help` failed: {outcome.error}")
+        page = parse_help(outcome.stdout)
+        commands[command] = {"needs": page["needs"]}
+        for flag in HIDDEN_FLAGS.get(command, []):
+            if not (hidden := _find_flag(directory, command, flag, {})):
+                raise RuntimeError(f"`{command}` has no hidden flag {flag}")
+            page["arguments"][flag] = hidden[1]
+        del page["arguments"]["--help"]
+        _add_samples(directory, command, page["arguments"])
+        arguments |= {f"{command} {name}": argument for name, argument in page["arguments"].items()}
+        children = page["commands"] + HIDDEN_COMMANDS.get(command, [])
+        pending += [f"{command} {child}" for child in children if child != "help"]
+    return {"commands": commands, "arguments": arguments}
+
+
+def _add_samples(directory: Path, command: str, arguments: Json) -> None:
+    for name, argument in arguments.items():
+        if not argument.get("takes_value"):
+            continue
+        # The first candidate that the parser accepts stands for the argument's type: text, a list, a float, an integer.
+        text = EXAMPLES.get(f"{command} {name}", "text")
+        for value in argument.get("values") or [text, "1,2", "0.5", argument.get("default", "1"), "1"]:
+            if _probe(directory, command, *_spell(name, value, arguments)).ok:
+                argument["sample"] = argument.get("default", value) if value == "text" else value
+                break
+        else:
+            raise RuntimeError(f"`{command}` accepts no sample for {name}: add one to EXAMPLES")
+        # A second value of a positional argument would go to the next one, if there is one.
+        has_next = name.startswith("#") and f"#{int(name[1:]) + 1}" in arguments
+        if not has_next and _accepts_twice(directory, command, name, arguments):
+            argument["repeats"] = True
+
+
+def _accepts_twice(directory: Path, command: str, name: str, arguments: Json) -> bool:
+    words = _spell(name, arguments[name]["sample"], arguments)
+    return _probe(directory, command, *words, words[-1]).ok
+
+
+def _spell(name: str, value: str, arguments: Json) -> list[str]:
+    """Returns the words that pass one argument, including the positional arguments before it."""
+    if name.startswith("#"):
+        return [*(arguments[f"#{position}"]["sample"] for position in range(1, int(name[1:]))), value]
+    return [f"{name}={value}"]
+
+
+def breaks(released: Json, directory: Path) -> list[str]:
+    arguments: dict[str, Json] = {command: {} for command in released["commands"]}
+    for full_name, argument in released["arguments"].items():
+        command, _, name = full_name.rpartition(" ")
+        arguments[command][name] = argument
+    return check_each(
+        lambda command: _command_breaks(directory, command, released["commands"][command], arguments[command]),
+        arguments,
+    )
+
+
+def _command_breaks(directory: Path, command: str, old: Json, arguments: Json) -> Iterator[str]:
+    outcome = _probe(directory, command)
+    # A removed subcommand can be mistaken for a positional argument of its parent, whose help is then printed.
+    if not outcome.ok or (" " in command and outcome.stdout == _probe(directory, command.rpartition(" ")[0]).stdout):
+        yield f"{command}: removed"
+        return
+    page = parse_help(outcome.stdout)
+    yield from (f"{command}: now needs {what}" for what in page["needs"] if what not in old["needs"])
+    listed, required, kept = page["arguments"], set(), {}
+    for name, argument in arguments.items():
+        found = (name, listed[name]) if name in listed else None
+        if not found and name.startswith("-"):
+            found = _find_flag(directory, command, name, listed)
+        if not found:
+            yield f"{command} {name}: removed"
+            continue
+        current_name, new = found
+        if argument.get("required"):
+            required.add(current_name)
+        changes = list(_changes(argument, new))
+        yield from (f"{command} {name}: {change}" for change in changes)
+        if not changes:
+            kept[name] = argument
+    yield from (
+        f"{command} {name}: now required" for name in listed if listed[name].get("required") and name not in required
+    )
+    yield from _refused_values(directory, command, kept, arguments)
+
+
+def _changes(old: Json, new: Json) -> Iterator[str]:
+    if old.get("takes_value") != new.get("takes_value"):
+        yield "now takes a value" if new.get("takes_value") else "no longer takes a value"
+    for aspect in ("default", "variable", "short"):
+        if aspect in old and old[aspect] != new.get(aspect):
+            yield f"{aspect} changed from {old[aspect]} to {new.get(aspect)}"
+
+
+def _refused_values(directory: Path, command: str, kept: Json, arguments: Json) -> Iterator[str]:
+    samples = {name: argument["sample"] for name, argument in kept.items() if "sample" in argument}
+    # One process checks all samples. Only a failure needs one process for each, to name the argument.
+    together = [value if name.startswith("#") else f"{name}={value}" for name, value in samples.items()]
+    all_accepted = not together or _probe(directory, command, *together).ok
+    for name, sample in samples.items():
+        for value in kept[name].get("values", [] if all_accepted else [sample]):
+            if not (outcome := _probe(directory, command, *_spell(name, value, arguments))).ok:
+                yield f"{command} {name}: value {value} is refused ({outcome.error})"
+        if kept[name].get("repeats") and not _accepts_twice(directory, command, name, arguments):
+            yield f"{command} {name}: no longer accepted twice"

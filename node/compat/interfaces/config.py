@@ -1,0 +1,127 @@
+"""Config keys and their environment variables.
+
+`rushroom config check` decides whether a released name works, so an alias passes. Defaults and units come from
+`config default` and `config doc`, under the key that an alias stands for.
+"""
+
+import json
+import re
+import tempfile
+import tomllib
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from .program import Outcome, check_each, output, run
+from .snapshot import Json
+
+# Not a valid value of any key except those that take free text.
+INVALID = "?"
+# Values to record for keys that parse their text. `config check` opens no connection.
+EXAMPLES = {
+    "auth.operators": ["alice,bob"],
+    "auth.url": ["http://127.0.0.1:9"],
+    "cluster.founders": ["id=1 zone=a region=local grpc=127.0.0.1:8081 http=http://127.0.0.1:8080 trunk=127.0.0.1:9"],
+    "cluster.secret": ["0" * 64],
+    "grpc.listen": ["[::1]:9"],
+    "http.listen": ["[::1]:9"],
+    "http.proxies": ["127.0.0.0/8,::1"],
+    "media.announce": ["127.0.0.1", "::1"],
+    "media.ip": ["::1"],
+    "media.ip_also": ["::1"],
+    "payments.provider": ["fake"],
+    "telemetry.format": ["json"],
+    "turn.urls": ["stun:127.0.0.1:9"],
+}
+# Any other unit is a noun for what is counted, and may be reworded.
+UNITS = {"us", "ms", "s", "min", "h", "days", "bytes", "KiB", "MiB", "GiB", "bytes/s", "bits/s", "ppm", "%"}
+UNIT_SPELLINGS = {"milliseconds": "ms", "seconds": "s", "minutes": "min", "hours": "h"}
+
+
+def documented(rushroom: Path) -> Json:
+    defaults = tomllib.loads(output(rushroom, "config", "default"))
+    keys = {}
+    for row in output(rushroom, "config", "doc").splitlines():
+        if not (cells := re.match(r"\| `(\w+)\.(\w+)`[^|]*\| `(\w+)`[^|]*\|[^|]*?(?:\(([^()|]+)\))? \|", row)):
+            continue
+        section, name, variable, unit = cells.groups("")
+        unit = UNIT_SPELLINGS.get(unit, unit)
+        if unit not in UNITS:
+            unit = "1/s" if unit.endswith("/s") else ""
+        if name in defaults.get(section, {}):
+            keys[f"{section}.{name}"] = {"variable": variable, "default": defaults[section][name], "unit": unit}
+    return keys
+
+
+def describe(rushroom: Path) -> Json:
+    keys = documented(rushroom)
+    for name, key in keys.items():
+        default = key["default"]
+        if isinstance(default, bool):
+            samples = [_text(not default)]
+        else:
+            samples = [str(default * 2 or 1)] if isinstance(default, int) else EXAMPLES.get(name, [])
+        key["accepts"] = [value for value in samples if _check(rushroom, "--set", f"{name}={value}").ok]
+    return {"keys": keys}
+
+
+def _text(value: Any) -> str:
+    if isinstance(value, list):
+        return ";".join(value)
+    return value if isinstance(value, str) else json.dumps(value)
+
+
+def _check(rushroom: Path, *arguments: str, env: dict[str, str] | None = None) -> Outcome:
+    return run(rushroom, "config", "check", *arguments, env=env)
+
+
+def _check_file(rushroom: Path, values: Json) -> Outcome:
+    with tempfile.NamedTemporaryFile("w", suffix=".toml") as file:
+        file.writelines(f"{name} = {json.dumps(value)}\n" for name, value in values.items())
+        file.flush()
+        return _check(rushroom, "--config", file.name)
+
+
+def breaks(released: Json, rushroom: Path) -> list[str]:
+    keys, current = released["keys"], documented(rushroom)
+    defaults = {name: key["default"] for name, key in keys.items()}
+    flags = [f"--set={name}={_text(value)}" for name, value in defaults.items()]
+    outcomes = {
+        "a file": _check_file(rushroom, defaults),
+        "--set": _check(rushroom, *flags),
+        "variables": _check(rushroom, env={key["variable"]: _text(key["default"]) for key in keys.values()}),
+    }
+    found = [
+        f"released defaults in {way}: {result.stderr.strip()}" for way, result in outcomes.items() if not result.ok
+    ]
+    return found + check_each(lambda name: _key_breaks(rushroom, name, keys[name], current), keys)
+
+
+def _key_breaks(rushroom: Path, name: str, old: Json, current: Json) -> Iterator[str]:
+    new = current.get(name) or _alias_target(rushroom, name, current)
+    if new is None:
+        yield f"config key {name}: removed, or `config check` does not name the key that replaces it"
+        return
+    for aspect in ("default", "unit"):
+        # Compared as JSON, because 0 == False in Python.
+        if (before := json.dumps(old[aspect])) != (after := json.dumps(new[aspect])):
+            yield f"config key {name}: {aspect} changed from {before} to {after}"
+    variable = old["variable"]
+    for value in old["accepts"]:
+        if not (outcome := _check(rushroom, env={variable: value})).ok:
+            yield f"config key {name}: {variable}={value} is refused: {outcome.error}"
+    if variable != new["variable"] and not _is_read(rushroom, variable):
+        yield f"variable {variable}: ignored"
+
+
+def _alias_target(rushroom: Path, alias: str, current: Json) -> Json | None:
+    """Finds the documented key in the deprecation warning or in the type error that the alias causes."""
+    # No key takes a list of floats. An unknown key with a "did you mean" hint still fails the checks of the defaults.
+    named = re.findall(r"\w+\.\w+", _check_file(rushroom, {alias: [0.5]}).stderr)
+    return next((current[name] for name in named if name in current), None)
+
+
+def _is_read(rushroom: Path, variable: str) -> bool:
+    """An unknown variable is refused only in a known section, so acceptance alone does not show that it is read."""
+    outcome = _check(rushroom, env={variable: INVALID})
+    return not outcome.ok or variable in outcome.stderr or not _check(rushroom, env={f"{variable}_UNKNOWN": ""}).ok

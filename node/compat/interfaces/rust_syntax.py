@@ -1,0 +1,134 @@
+"""Prints the types, bounds and generics of rustdoc JSON as Rust source that names every item by its public path."""
+
+from typing import Any
+
+from .snapshot import Json
+
+# The JSON format is unstable. This is the version of the toolchain in `rust-toolchain.toml`.
+FORMAT_VERSION = 57
+
+PRELUDE = {
+    *("Box", "Option", "Result", "String", "Vec"),
+    *("Clone", "Copy", "Default", "Eq", "Fn", "From", "Ord", "PartialEq", "PartialOrd", "Send", "Sync", "Unpin"),
+}
+# Rustdoc reports where a foreign item is defined, which is often a private module.
+PUBLIC_PATHS = {
+    "alloc::collections::btree::map::BTreeMap": "std::collections::BTreeMap",
+    "bytes::bytes::Bytes": "bytes::Bytes",
+    "core::fmt::Result": "std::fmt::Result",
+    "core::future::future::Future": "Future",
+    "core::net::ip_addr::IpAddr": "std::net::IpAddr",
+    "reqwest::async_impl::client::ClientBuilder": "reqwest::ClientBuilder",
+    "serde_core::de::Deserialize": "serde::Deserialize",
+    "serde_core::ser::Serialize": "serde::Serialize",
+    "serde_json::error::Error": "serde_json::Error",
+    "serde_json::value::Value": "serde_json::Value",
+    "tokio::sync::mpsc::bounded::Receiver": "tokio::sync::mpsc::Receiver",
+    "tokio_util::sync::cancellation_token::CancellationToken": "tokio_util::sync::CancellationToken",
+}
+
+
+def tagged(value: Json) -> tuple[str, Any]:
+    """Splits one of rustdoc's externally tagged enums into its tag and content."""
+    return next(iter(value.items()))
+
+
+class Crate:
+    def __init__(self, document: Json) -> None:
+        if document["format_version"] != FORMAT_VERSION:
+            raise ValueError(f"rustdoc JSON has format {document['format_version']}, expected {FORMAT_VERSION}")
+        self.document = document
+        # Every public path of each item. The longest comes first: the others are re-exports.
+        self.paths: dict[int, list[str]] = {}
+        self._walk(document["root"], self.item(document["root"])["name"])
+        for paths in self.paths.values():
+            paths.sort(key=lambda path: (-path.count("::"), path))
+        # What `Self` is printed as.
+        self.self_type = "Self"
+
+    def item(self, item_id: int) -> Json:
+        item: Json = self.document["index"][str(item_id)]
+        return item
+
+    def _walk(self, item_id: int, path: str) -> None:
+        kind, inner = tagged(self.item(item_id)["inner"])
+        if kind != "module":
+            self.paths.setdefault(item_id, []).append(path)
+            return
+        for child_id in inner["items"]:
+            child = self.item(child_id)
+            if use := child["inner"].get("use"):
+                if use["is_glob"]:
+                    raise ValueError(f"{path}: glob re-exports are not supported")
+                self._walk(use["id"], f"{path}::{use['name']}")
+            else:
+                self._walk(child_id, f"{path}::{child['name']}")
+
+    def name(self, item_id: int) -> str:
+        if item_id in self.paths:
+            return self.paths[item_id][0]
+        crate, *rest = self.document["paths"][str(item_id)]["path"]
+        if public := PUBLIC_PATHS.get("::".join([crate, *rest])):
+            return public
+        if crate not in ("core", "alloc", "std"):
+            return "::".join([crate, *rest])
+        return str(rest[-1]) if rest[-1] in PRELUDE else "::".join(["std", *rest])
+
+    def path(self, path: Json) -> str:
+        name = self.name(path["id"])
+        if not path["args"]:
+            return name
+        kind, args = tagged(path["args"])
+        if kind == "parenthesized":
+            return f"{name}({', '.join(map(self.type, args['inputs']))}){self.returns(args['output'])}"
+        words = [arg.get("lifetime") or self.type(arg["type"]) for arg in args["args"]]
+        words += [f"{c['name']} = {self.type(c['binding']['equality']['type'])}" for c in args["constraints"]]
+        return f"{name}<{', '.join(words)}>" if words else name
+
+    def returns(self, output: Json | None) -> str:
+        return f" -> {self.type(output)}" if output else ""
+
+    def type(self, value: Json) -> str:
+        kind, inner = tagged(value)
+        match kind:
+            case "resolved_path":
+                return self.path(inner)
+            case "primitive" | "generic":
+                return self.self_type if inner == "Self" else str(inner)
+            case "tuple":
+                return f"({', '.join(map(self.type, inner))}{',' if len(inner) == 1 else ''})"
+            case "slice":
+                return f"[{self.type(inner)}]"
+            case "array":
+                return f"[{self.type(inner['type'])}; {inner['len']}]"
+            case "borrowed_ref":
+                return f"&{inner['lifetime'] or ''} {'mut ' if inner['is_mutable'] else ''}{self.type(inner['type'])}"
+            case "impl_trait":
+                return f"impl {self.bounds(inner)}"
+            case "dyn_trait":
+                traits = [self.path(bound["trait"]) for bound in inner["traits"]]
+                return f"dyn {' + '.join(filter(None, [*traits, inner['lifetime']]))}"
+        raise ValueError(f"types of kind {kind} are not supported")
+
+    def bounds(self, bounds: list[Json]) -> str:
+        return " + ".join(bound.get("outlives") or self.path(bound["trait_bound"]["trait"]) for bound in bounds)
+
+    def generics(self, *lists: Json) -> tuple[str, str]:
+        """Merges generics, such as those of an impl and its method, into a parameter list and a where clause."""
+        parameters, predicates = [], []
+        for generics in lists:
+            for parameter in generics["params"]:
+                _, inner = tagged(parameter["kind"])
+                if not inner.get("is_synthetic"):
+                    bounds = self.bounds(inner.get("bounds", []))
+                    parameters.append(f"{parameter['name']}: {bounds}" if bounds else parameter["name"])
+            for kind, inner in map(tagged, generics["where_predicates"]):
+                if kind == "lifetime_predicate":
+                    predicates.append(f"{inner['lifetime']}: {' + '.join(inner['outlives'])}")
+                else:
+                    predicates.append(f"{self.type(inner['type'])}: {self.bounds(inner['bounds'])}")
+        parameters.sort(key=lambda parameter: not parameter.startswith("'"))
+        return (
+            f"<{', '.join(parameters)}>" if parameters else "",
+            f" where {', '.join(predicates)}" if predicates else "",
+        )

@@ -1,0 +1,181 @@
+"""The checks of config, CLI, metrics, gRPC and source names report each kind of break, and allow aliases."""
+
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+from cluster import binary
+from interfaces import cli, config, grpc, metrics, record, snapshot, sources
+
+# Stands in for a build that renamed `lanes.window`. MODE selects how much of the old name it keeps.
+RENAMED_KEY = """
+import os, sys
+if sys.argv[2] == "default":
+    print("[proposer]\\nmax_in_flight = 256")
+elif sys.argv[2] == "doc":
+    print("| `proposer.max_in_flight` | `RUSHROOM_PROPOSER_MAX_IN_FLIGHT` | integer (proposals) | `256` | Limit. |")
+elif "--config" in sys.argv:
+    print("lanes.window is deprecated: use proposer.max_in_flight", file=sys.stderr)
+elif MODE == "alias":
+    sys.exit(not os.environ.get("RUSHROOM_LANES_WINDOW", "1").isdigit())
+"""
+
+PROTO = """
+package p;
+service Shards { rpc Over(Request) returns (stream Reply); }
+message Request { optional uint64 id = 1; }
+message Reply {
+  message Row { Kind kind = 1; }
+  repeated Row rows = 1;
+}
+enum Kind { NONE = 0; HELD = 1; }
+"""
+
+
+class Config(unittest.TestCase):
+    def breaks(self, name, rushroom=None, **changes):
+        key = snapshot.load("0.1.0", "config")["keys"].get(name, {}) | changes
+        return config.breaks({"keys": {name: key}}, rushroom or binary())
+
+    def test_removed_key(self):
+        found = self.breaks("absent.key", variable="RUSHROOM_ABSENT_KEY", default=1, unit="", accepts=[])
+        self.assertRegex(found[-1], "^config key absent.key: removed")
+
+    def test_changed_default_unit_and_values(self):
+        self.assertEqual(
+            self.breaks("node.drain_ms", default=5, unit="s"),
+            [
+                "config key node.drain_ms: default changed from 5 to 5000",
+                'config key node.drain_ms: unit changed from "s" to "ms"',
+            ],
+        )
+        (found,) = self.breaks("telemetry.format", accepts=["json", "xml"])
+        self.assertRegex(found, "^config key telemetry.format: RUSHROOM_TELEMETRY_FORMAT=xml is refused")
+
+    def test_changed_type(self):
+        self.assertRegex(
+            self.breaks("node.drain_ms", default="5000")[0], "released defaults in a file: .*node.drain_ms"
+        )
+
+    def test_ignored_variable(self):
+        self.assertEqual(
+            self.breaks("node.zone", variable="RUSHROOM_ABSENT_KEY"), ["variable RUSHROOM_ABSENT_KEY: ignored"]
+        )
+
+    def test_alias_passes_only_if_its_variable_is_read(self):
+        program = Path(self.enterContext(tempfile.TemporaryDirectory()), "rushroom")
+        for mode, expected in (("alias", []), ("no variable", ["variable RUSHROOM_LANES_WINDOW: ignored"])):
+            program.write_text(f"#!{sys.executable}\nMODE = {mode!r}\n{RENAMED_KEY}")
+            program.chmod(0o755)
+            self.assertEqual(self.breaks("lanes.window", program), expected)
+
+
+class CommandLine(unittest.TestCase):
+    def breaks(self, command, arguments):
+        released = {
+            "commands": {command: {"needs": []}},
+            "arguments": {f"{command} {name}": argument for name, argument in arguments.items()},
+        }
+        return [finding.partition(" (")[0] for finding in cli.breaks(released, binary().parent)]
+
+    def test_removed_command(self):
+        self.assertEqual(self.breaks("rushroom admin absent", {}), ["rushroom admin absent: removed"])
+        self.assertEqual(self.breaks("rushroom verify absent", {}), ["rushroom verify absent: removed"])
+
+    def test_removed_and_changed_flags(self):
+        arguments = {
+            "--absent": {},
+            "--json": {"takes_value": True, "sample": "1"},
+            "--who": {},
+            "--node": {"takes_value": True, "default": "elsewhere", "variable": "ABSENT", "sample": "text"},
+        }
+        expected = [
+            "rushroom admin status --absent: removed",
+            "rushroom admin status --json: no longer takes a value",
+            "rushroom admin status --who: now takes a value",
+            "rushroom admin status --node: default changed from elsewhere to 127.0.0.1:8081",
+            "rushroom admin status --node: variable changed from ABSENT to RUSHROOM_ADMIN",
+        ]
+        self.assertEqual(self.breaks("rushroom admin status", arguments), expected)
+
+    def test_new_required_argument(self):
+        self.assertEqual(self.breaks("chaos run", {}), ["chaos run #1: now required", "chaos run --out: now required"])
+        self.assertEqual(self.breaks("rushroom config", {}), ["rushroom config: now needs a subcommand"])
+        self.assertIn("rushroom node cert: now needs one of a group of flags", self.breaks("rushroom node cert", {}))
+
+    def test_refused_values(self):
+        arguments = {
+            "--scene": {"takes_value": True, "values": ["dark", "absent"], "sample": "dark"},
+            "--seed": {"takes_value": True, "sample": "text"},
+        }
+        expected = ["chaos-sim --scene: value absent is refused", "chaos-sim --seed: value text is refused"]
+        self.assertEqual(self.breaks("chaos-sim", arguments), expected)
+
+    def test_flag_that_cannot_be_repeated(self):
+        arguments = {"--seed": {"takes_value": True, "sample": "1", "repeats": True}}
+        self.assertEqual(self.breaks("chaos-sim", arguments), ["chaos-sim --seed: no longer accepted twice"])
+
+    def test_hidden_names_pass(self):
+        self.assertEqual(self.breaks("rushroom node", {"--die-with": {"takes_value": True, "sample": "1"}}), [])
+        self.assertEqual(self.breaks("chaos bench storm-load", {}), [])
+
+
+class Metrics(unittest.TestCase):
+    def breaks(self, code):
+        released = {"rushroom_old": {"type": "counter", "labels": ["shard"]}}
+        constants = 'const OLD: &str = "rushroom_old"; const NEW: &str = "rushroom_new";'
+        return metrics.breaks(released, metrics.parse_source(constants + code))
+
+    def test_metric_that_is_described_but_not_emitted(self):
+        found = self.breaks('describe_counter!(OLD, "help"); counter!(NEW, "shard" => s).increment(1);')
+        self.assertEqual(found, ["metric rushroom_old: removed"])
+
+    def test_changed_type_and_label(self):
+        self.assertEqual(
+            self.breaks('gauge!(OLD, "group" => s).set(1.0);'),
+            ["metric rushroom_old: type changed from counter to gauge", "metric rushroom_old: label shard was removed"],
+        )
+
+    def test_aliases_pass(self):
+        self.assertEqual(self.breaks('for name in [NEW, OLD] { counter!(name, "shard" => s).increment(1); }'), [])
+        self.assertEqual(self.breaks('const ALIASES: Table = &[(OLD, NEW)]; counter!(NEW, "shard" => s);'), [])
+
+
+class Grpc(unittest.TestCase):
+    def breaks(self, *replacements):
+        text = PROTO
+        for old, new in replacements:
+            text = text.replace(old, new)
+        return grpc.breaks(grpc.parse([PROTO]), grpc.parse([text]))
+
+    def test_breaks(self):
+        cases = {
+            ("Over", "Closed"): "p.Shards/Over: removed",
+            ("stream ", ""): "p.Shards/Over response: changed from stream p.Reply to p.Reply",
+            ("id = 1", "id = 2"): "p.Request number 1: removed",
+            ("uint64", "sint64"): "p.Request number 1: changed from optional uint64 to optional sint64",
+            ("repeated ", ""): "p.Reply number 1: changed from repeated p.Reply.Row to p.Reply.Row",
+            ("HELD = 1", "HELD = 2"): "p.Kind number 1: removed",
+        }
+        for replacement, expected in cases.items():
+            self.assertEqual(self.breaks(replacement), [expected])
+
+    def test_new_names_and_fields_pass(self):
+        renames = [("Row", "Entry"), ("Reply", "Page"), ("HELD", "STALLED"), ("id = 1;", "key = 1; bool more = 2;")]
+        self.assertEqual(self.breaks(*renames), [])
+
+
+class SourceNames(unittest.TestCase):
+    def test_removed_names(self):
+        released = {"make target": ["test", "absent"], "alert": ["RushroomAbsent"], "variable": ["CHAOS_ABSENT"]}
+        self.assertEqual(
+            sources.breaks(released, sources.describe(snapshot.REPOSITORY)),
+            ["make target absent: removed", "alert RushroomAbsent: removed", "variable CHAOS_ABSENT: removed"],
+        )
+
+
+class Recorder(unittest.TestCase):
+    def test_refuses_to_overwrite_a_release(self):
+        with self.assertRaisesRegex(FileExistsError, "recorded once"):
+            record.record("0.1.0", snapshot.REPOSITORY)
