@@ -15,7 +15,7 @@ tests:
           - exp_labels: {severity: "page", job: "rushroom", instance: "n1"}
             exp_annotations:
               summary: "n1 doesn't answer"
-              runbook: docs/operations.md#rushroomnodedown
+              runbook: docs/operations/runbooks.md#rushroomnodedown
       - alertname: RushroomNodeDown
         eval_time: 45s
         exp_alerts: []
@@ -30,7 +30,7 @@ tests:
           - exp_labels: {severity: "page", job: "rushroom"}
             exp_annotations:
               summary: "no node is scraped: all other alerts are blind"
-              runbook: docs/operations.md#rushroomnotwatched
+              runbook: docs/operations/runbooks.md#rushroomnotwatched
       - alertname: RushroomNotWatched
         eval_time: 4m
         exp_alerts: []
@@ -47,7 +47,7 @@ tests:
           - exp_labels: {severity: "page", instance: "n1"}
             exp_annotations:
               summary: "n1 hears 0 other nodes, though all of them run"
-              runbook: docs/operations.md#rushroomnodecutoff
+              runbook: docs/operations/runbooks.md#rushroomnodecutoff
       - alertname: RushroomNodeCutOff
         eval_time: 1m
         exp_alerts: []
@@ -62,7 +62,7 @@ tests:
           - exp_labels: {severity: "ticket", instance: "n1"}
             exp_annotations:
               summary: "n1 runs but says that it isn't ready"
-              runbook: docs/operations.md#rushroomnodenotready
+              runbook: docs/operations/runbooks.md#rushroomnodenotready
       - alertname: RushroomNodeNotReady
         eval_time: 4m
         exp_alerts: []
@@ -78,7 +78,7 @@ tests:
           - exp_labels: {severity: "ticket", instance: "n1", how: "crashed"}
             exp_annotations:
               summary: "n1 came back within the hour; before that it crashed"
-              runbook: docs/operations.md#rushroomnodecrashed
+              runbook: docs/operations/runbooks.md#rushroomnodecrashed
       - alertname: RushroomNodeCrashed
         eval_time: 65m
         exp_alerts: []
@@ -93,7 +93,7 @@ tests:
           - exp_labels: {severity: "page", instance: "n1", how: "diverged"}
             exp_annotations:
               summary: "n1 stopped because its state of a shard was not the others'"
-              runbook: docs/operations.md#rushroomstatediverged
+              runbook: docs/operations/runbooks.md#rushroomstatediverged
       - alertname: RushroomStateDiverged
         eval_time: 30s
         exp_alerts: []
@@ -109,7 +109,7 @@ tests:
           - exp_labels: {severity: "ticket"}
             exp_annotations:
               summary: "2 versions run side by side for longer than a roll takes"
-              runbook: docs/operations.md#rushroomversionsmixed
+              runbook: docs/operations/runbooks.md#rushroomversionsmixed
       - alertname: RushroomVersionsMixed
         eval_time: 5h
         exp_alerts: []
@@ -125,7 +125,7 @@ tests:
           - exp_labels: {severity: "ticket", instance: "n1", what: "certificate"}
             exp_annotations:
               summary: "n1: what it shows or trusts (certificate) is over in 5.0 days"
-              runbook: docs/operations.md#rushroomcertexpires
+              runbook: docs/operations/runbooks.md#rushroomcertexpires
       - alertname: RushroomCertExpires
         eval_time: 50m
         exp_alerts: []
@@ -141,7 +141,7 @@ tests:
           - exp_labels: {severity: "ticket", instance: "n1", at: "dial", code: "tls_unknown_ca"}
             exp_annotations:
               summary: "n1: handshakes fail (dial, tls_unknown_ca), 17 lately"
-              runbook: docs/operations.md#rushroomtlsfails
+              runbook: docs/operations/runbooks.md#rushroomtlsfails
       - alertname: RushroomTlsFails
         eval_time: 11m
         exp_alerts: []
@@ -158,7 +158,7 @@ tests:
           - exp_labels: {severity: "ticket"}
             exp_annotations:
               summary: "all builds know cluster version 2, and nobody has gone there for a day"
-              runbook: docs/operations.md#rushroomupgradeopen
+              runbook: docs/operations/runbooks.md#rushroomupgradeopen
       - alertname: RushroomUpgradeOpen
         eval_time: 23h
         exp_alerts: []
@@ -176,7 +176,7 @@ tests:
           - exp_labels: {severity: "page", shard: "7"}
             exp_annotations:
               summary: "nobody leads shard 7: its bids wait and its clocks stand"
-              runbook: docs/operations.md#rushroomshardleaderless
+              runbook: docs/operations/runbooks.md#rushroomshardleaderless
       - alertname: RushroomShardLeaderless
         eval_time: 15s
         exp_alerts: []
@@ -192,7 +192,7 @@ tests:
           - exp_labels: {severity: "ticket", shard: "7"}
             exp_annotations:
               summary: "shard 7 changed its leader 10 times in ten minutes"
-              runbook: docs/operations.md#rushroomleaderschange
+              runbook: docs/operations/runbooks.md#rushroomleaderschange
       - alertname: RushroomLeadersChange
         eval_time: 1m
         exp_alerts: []
@@ -208,7 +208,7 @@ tests:
           - exp_labels: {severity: "ticket", node: "3"}
             exp_annotations:
               summary: "a replica on node 3 lacks 1500 entries"
-              runbook: docs/operations.md#rushroomreplicalags
+              runbook: docs/operations/runbooks.md#rushroomreplicalags
       - alertname: RushroomReplicaLags
         eval_time: 1m45s
         exp_alerts: []
@@ -223,7 +223,7 @@ tests:
           - exp_labels: {severity: "ticket", instance: "n1"}
             exp_annotations:
               summary: "4 replicas of n1 aren't open"
-              runbook: docs/operations.md#rushroomreplicashut
+              runbook: docs/operations/runbooks.md#rushroomreplicashut
       - alertname: RushroomReplicaShut
         eval_time: 4m
         exp_alerts: []
@@ -239,7 +239,7 @@ tests:
           - exp_labels: {severity: "ticket", instance: "n1"}
             exp_annotations:
               summary: "n1 has damaged records of auctions that are over"
-              runbook: docs/operations.md#rushroomcolddamaged
+              runbook: docs/operations/runbooks.md#rushroomcolddamaged
       - alertname: RushroomColdDamaged
         eval_time: 4m
         exp_alerts: []
@@ -258,7 +258,7 @@ tests:
           - exp_labels: {severity: "page", shard: "7"}
             exp_annotations:
               summary: "shard 7: 100 ms of each second don't count as bidding time"
-              runbook: docs/operations.md#rushroomclockheld
+              runbook: docs/operations/runbooks.md#rushroomclockheld
       - alertname: RushroomClockHeld
         eval_time: 45s
         exp_alerts: []
@@ -275,7 +275,7 @@ tests:
           - exp_labels: {severity: "ticket", instance: "n1", reason: "clock_step"}
             exp_annotations:
               summary: "n1 should not lead: clock_step is not its peers'"
-              runbook: docs/operations.md#rushroomclockunfit
+              runbook: docs/operations/runbooks.md#rushroomclockunfit
       - alertname: RushroomClockUnfit
         eval_time: 45s
         exp_alerts: []
@@ -292,7 +292,7 @@ tests:
           - exp_labels: {severity: "page"}
             exp_annotations:
               summary: "one close in a hundred is told 248 ms late or more"
-              runbook: docs/operations.md#rushroomcloselate
+              runbook: docs/operations/runbooks.md#rushroomcloselate
       - alertname: RushroomCloseLate
         eval_time: 15s
         exp_alerts: []
@@ -307,7 +307,7 @@ tests:
           - exp_labels: {severity: "ticket", instance: "n1", shard: "7"}
             exp_annotations:
               summary: "shard 7: stamps outside their bounds, which no good leader makes"
-              runbook: docs/operations.md#rushroomstampsclamped
+              runbook: docs/operations/runbooks.md#rushroomstampsclamped
       - alertname: RushroomStampsClamped
         eval_time: 30s
         exp_alerts: []
@@ -324,7 +324,7 @@ tests:
           - exp_labels: {severity: "ticket", instance: "n1"}
             exp_annotations:
               summary: "n1: one fsync in a hundred takes 0.25 s or more"
-              runbook: docs/operations.md#rushroomfsyncslow
+              runbook: docs/operations/runbooks.md#rushroomfsyncslow
       - alertname: RushroomFsyncSlow
         eval_time: 4m
         exp_alerts: []
@@ -339,7 +339,7 @@ tests:
           - exp_labels: {severity: "page", instance: "n1"}
             exp_annotations:
               summary: "n1: the log's disk hasn't answered for 3 s"
-              runbook: docs/operations.md#rushroomfsyncstalled
+              runbook: docs/operations/runbooks.md#rushroomfsyncstalled
       - alertname: RushroomFsyncStalled
         eval_time: 15s
         exp_alerts: []
@@ -355,7 +355,7 @@ tests:
           - exp_labels: {severity: "ticket", instance: "n1"}
             exp_annotations:
               summary: "n1: at this pace the log's disk is full within four hours"
-              runbook: docs/operations.md#rushroomdiskfills
+              runbook: docs/operations/runbooks.md#rushroomdiskfills
       - alertname: RushroomDiskFills
         eval_time: 5m
         exp_alerts: []
@@ -370,7 +370,7 @@ tests:
           - exp_labels: {severity: "page", instance: "n1"}
             exp_annotations:
               summary: "n1: the log's disk is nearly full"
-              runbook: docs/operations.md#rushroomdisklow
+              runbook: docs/operations/runbooks.md#rushroomdisklow
       - alertname: RushroomDiskLow
         eval_time: 45s
         exp_alerts: []
@@ -385,7 +385,7 @@ tests:
           - exp_labels: {severity: "page", instance: "n1"}
             exp_annotations:
               summary: "n1: the log's disk is full and its reserve in use"
-              runbook: docs/operations.md#rushroomdiskfull
+              runbook: docs/operations/runbooks.md#rushroomdiskfull
       - alertname: RushroomDiskFull
         eval_time: 15s
         exp_alerts: []
@@ -403,7 +403,7 @@ tests:
           - exp_labels: {severity: "page"}
             exp_annotations:
               summary: "10% of all bids get no verdict"
-              runbook: docs/operations.md#rushroombidsunanswered
+              runbook: docs/operations/runbooks.md#rushroombidsunanswered
       - alertname: RushroomBidsUnanswered
         eval_time: 45s
         exp_alerts: []
@@ -420,7 +420,7 @@ tests:
           - exp_labels: {severity: "ticket"}
             exp_annotations:
               summary: "one bid in a hundred waits 0.99 s or longer for its verdict"
-              runbook: docs/operations.md#rushroombidsslow
+              runbook: docs/operations/runbooks.md#rushroombidsslow
       - alertname: RushroomBidsSlow
         eval_time: 4m
         exp_alerts: []
@@ -435,7 +435,7 @@ tests:
           - exp_labels: {severity: "page", instance: "n1", fate: "turned_away"}
             exp_annotations:
               summary: "n1 turned 40 connections away in five minutes"
-              runbook: docs/operations.md#rushroomedgefull
+              runbook: docs/operations/runbooks.md#rushroomedgefull
       - alertname: RushroomEdgeFull
         eval_time: 45s
         exp_alerts: []
@@ -453,7 +453,7 @@ tests:
           - exp_labels: {severity: "ticket"}
             exp_annotations:
               summary: "sellers' pictures and films that were tried too often: 3"
-              runbook: docs/operations.md#rushroomworkgivenup
+              runbook: docs/operations/runbooks.md#rushroomworkgivenup
       - alertname: RushroomWorkGivenUp
         eval_time: 1m45s
         exp_alerts: []
@@ -470,7 +470,7 @@ tests:
           - exp_labels: {severity: "ticket", instance: "n1"}
             exp_annotations:
               summary: "2 moves are under way and none goes on"
-              runbook: docs/operations.md#rushroommovestuck
+              runbook: docs/operations/runbooks.md#rushroommovestuck
       - alertname: RushroomMoveStuck
         eval_time: 20m
         exp_alerts: []
@@ -485,7 +485,7 @@ tests:
           - exp_labels: {severity: "ticket"}
             exp_annotations:
               summary: "moves have been paused for an hour: dead nodes aren't replaced"
-              runbook: docs/operations.md#rushroommovespaused
+              runbook: docs/operations/runbooks.md#rushroommovespaused
       - alertname: RushroomMovesPaused
         eval_time: 50m
         exp_alerts: []
@@ -500,7 +500,7 @@ tests:
           - exp_labels: {severity: "info"}
             exp_annotations:
               summary: "a guard rail was overridden by force"
-              runbook: docs/operations.md#rushroomforced
+              runbook: docs/operations/runbooks.md#rushroomforced
       - alertname: RushroomForced
         eval_time: 30s
         exp_alerts: []

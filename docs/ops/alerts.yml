@@ -4,7 +4,7 @@
 #   ticket   for working hours: it holds for now, with less in reserve than it should have
 #   info     for the record
 #
-# Every alert has a runbook of its own name in docs/operations.md, and was seen to fire and to resolve (`make alerts`).
+# Every alert has a runbook of its own name in docs/operations/runbooks.md, and was seen to fire and to resolve (`make alerts`).
 # Time stands only in `for` and in ranges, so that the same rules can be tried with time made shorter.
 groups:
   - name: rushroom-nodes
@@ -15,68 +15,68 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} doesn't answer"
-          runbook: docs/operations.md#rushroomnodedown
+          runbook: docs/operations/runbooks.md#rushroomnodedown
       - alert: RushroomNotWatched
         expr: absent(up{job="rushroom"})
         for: 5m
         labels: {severity: page}
         annotations:
           summary: "no node is scraped: all other alerts are blind"
-          runbook: docs/operations.md#rushroomnotwatched
+          runbook: docs/operations/runbooks.md#rushroomnotwatched
       - alert: RushroomNodeCutOff
         expr: rushroom_raft_peers_alive < on (instance) rushroom_map_peers unless on () (up{job="rushroom"} == 0)
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} hears {{ $value }} other nodes, though all of them run"
-          runbook: docs/operations.md#rushroomnodecutoff
+          runbook: docs/operations/runbooks.md#rushroomnodecutoff
       - alert: RushroomNodeNotReady
         expr: rushroom_node_ready == 0
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} runs but says that it isn't ready"
-          runbook: docs/operations.md#rushroomnodenotready
+          runbook: docs/operations/runbooks.md#rushroomnodenotready
       - alert: RushroomNodeCrashed
         expr: rushroom_node_last_end{how=~"crashed|failed"} == 1 and on (instance) rushroom_node_uptime_seconds < 3600
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} came back within the hour; before that it {{ $labels.how }}"
-          runbook: docs/operations.md#rushroomnodecrashed
+          runbook: docs/operations/runbooks.md#rushroomnodecrashed
       - alert: RushroomStateDiverged
         expr: rushroom_node_last_end{how="diverged"} == 1
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} stopped because its state of a shard was not the others'"
-          runbook: docs/operations.md#rushroomstatediverged
+          runbook: docs/operations/runbooks.md#rushroomstatediverged
       - alert: RushroomVersionsMixed
         expr: count(count by (version) (rushroom_node_info)) > 1
         for: 6h
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value }} versions run side by side for longer than a roll takes"
-          runbook: docs/operations.md#rushroomversionsmixed
+          runbook: docs/operations/runbooks.md#rushroomversionsmixed
       - alert: RushroomCertExpires
         expr: min by (instance, what) (rushroom_node_tls_left_days) < 14
         for: 1h
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }}: what it shows or trusts ({{ $labels.what }}) is over in {{ printf \"%.1f\" $value }} days"
-          runbook: docs/operations.md#rushroomcertexpires
+          runbook: docs/operations/runbooks.md#rushroomcertexpires
       - alert: RushroomTlsFails
         expr: sum by (instance, at, code) (increase(rushroom_node_tls_failed_total{at!="rotate"}[5m])) > 3 or sum by (instance, at, code) (increase(rushroom_node_tls_failed_total{at="rotate"}[1h])) > 0
         for: 2m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }}: handshakes fail ({{ $labels.at }}, {{ $labels.code }}), {{ printf \"%.0f\" $value }} lately"
-          runbook: docs/operations.md#rushroomtlsfails
+          runbook: docs/operations/runbooks.md#rushroomtlsfails
       - alert: RushroomUpgradeOpen
         expr: min(rushroom_cluster_version_newest) > max(rushroom_cluster_version)
         for: 1d
         labels: {severity: ticket}
         annotations:
           summary: "all builds know cluster version {{ $value }}, and nobody has gone there for a day"
-          runbook: docs/operations.md#rushroomupgradeopen
+          runbook: docs/operations/runbooks.md#rushroomupgradeopen
 
   - name: rushroom-shards
     rules:
@@ -86,33 +86,33 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "nobody leads shard {{ $labels.shard }}: its bids wait and its clocks stand"
-          runbook: docs/operations.md#rushroomshardleaderless
+          runbook: docs/operations/runbooks.md#rushroomshardleaderless
       - alert: RushroomLeadersChange
         expr: sum by (shard) (increase(rushroom_shard_offices_total{after!="start"}[10m])) > 5
         labels: {severity: ticket}
         annotations:
           summary: "shard {{ $labels.shard }} changed its leader {{ printf \"%.0f\" $value }} times in ten minutes"
-          runbook: docs/operations.md#rushroomleaderschange
+          runbook: docs/operations/runbooks.md#rushroomleaderschange
       - alert: RushroomReplicaLags
         expr: max by (node) (rushroom_raft_lag_entries) > 1000
         for: 2m
         labels: {severity: ticket}
         annotations:
           summary: "a replica on node {{ $labels.node }} lacks {{ $value }} entries"
-          runbook: docs/operations.md#rushroomreplicalags
+          runbook: docs/operations/runbooks.md#rushroomreplicalags
       - alert: RushroomReplicaShut
         expr: rushroom_shard_shut_replicas > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value }} replicas of {{ $labels.instance }} aren't open"
-          runbook: docs/operations.md#rushroomreplicashut
+          runbook: docs/operations/runbooks.md#rushroomreplicashut
       - alert: RushroomColdDamaged
         expr: increase(rushroom_cold_damaged_records_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has damaged records of auctions that are over"
-          runbook: docs/operations.md#rushroomcolddamaged
+          runbook: docs/operations/runbooks.md#rushroomcolddamaged
 
   - name: rushroom-clock
     rules:
@@ -122,26 +122,26 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "shard {{ $labels.shard }}: {{ printf \"%.0f\" $value }} ms of each second don't count as bidding time"
-          runbook: docs/operations.md#rushroomclockheld
+          runbook: docs/operations/runbooks.md#rushroomclockheld
       - alert: RushroomClockUnfit
         expr: max by (instance, reason) (rushroom_raft_unfit{reason=~"clock_.*|wall_time"}) > 0
         for: 30s
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} should not lead: {{ $labels.reason }} is not its peers'"
-          runbook: docs/operations.md#rushroomclockunfit
+          runbook: docs/operations/runbooks.md#rushroomclockunfit
       - alert: RushroomCloseLate
         expr: histogram_quantile(0.99, sum by (le) (rate(rushroom_shard_close_late_ms_bucket[5m]))) > 100
         labels: {severity: page}
         annotations:
           summary: "one close in a hundred is told {{ printf \"%.0f\" $value }} ms late or more"
-          runbook: docs/operations.md#rushroomcloselate
+          runbook: docs/operations/runbooks.md#rushroomcloselate
       - alert: RushroomStampsClamped
         expr: increase(rushroom_shard_clamped_stamps_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
           summary: "shard {{ $labels.shard }}: stamps outside their bounds, which no good leader makes"
-          runbook: docs/operations.md#rushroomstampsclamped
+          runbook: docs/operations/runbooks.md#rushroomstampsclamped
 
   - name: rushroom-disks
     rules:
@@ -151,33 +151,33 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }}: one fsync in a hundred takes {{ printf \"%.2f\" $value }} s or more"
-          runbook: docs/operations.md#rushroomfsyncslow
+          runbook: docs/operations/runbooks.md#rushroomfsyncslow
       - alert: RushroomFsyncStalled
         expr: rushroom_wal_stalled_seconds > 2
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }}: the log's disk hasn't answered for {{ printf \"%.0f\" $value }} s"
-          runbook: docs/operations.md#rushroomfsyncstalled
+          runbook: docs/operations/runbooks.md#rushroomfsyncstalled
       - alert: RushroomDiskFills
         expr: predict_linear(rushroom_wal_disk_free_bytes[1h], 14400) < 0 and on (instance) rushroom_wal_disk_pressure == 0
         for: 10m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }}: at this pace the log's disk is full within four hours"
-          runbook: docs/operations.md#rushroomdiskfills
+          runbook: docs/operations/runbooks.md#rushroomdiskfills
       - alert: RushroomDiskLow
         expr: rushroom_wal_disk_pressure == 1
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }}: the log's disk is nearly full"
-          runbook: docs/operations.md#rushroomdisklow
+          runbook: docs/operations/runbooks.md#rushroomdisklow
       - alert: RushroomDiskFull
         expr: rushroom_wal_disk_pressure == 2
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }}: the log's disk is full and its reserve in use"
-          runbook: docs/operations.md#rushroomdiskfull
+          runbook: docs/operations/runbooks.md#rushroomdiskfull
 
   - name: rushroom-edges
     rules:
@@ -190,27 +190,27 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $value | humanizePercentage }} of all bids get no verdict"
-          runbook: docs/operations.md#rushroombidsunanswered
+          runbook: docs/operations/runbooks.md#rushroombidsunanswered
       - alert: RushroomBidsSlow
         expr: histogram_quantile(0.99, sum by (le) (rate(rushroom_edge_bid_seconds_bucket[5m]))) > 0.5
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "one bid in a hundred waits {{ printf \"%.2f\" $value }} s or longer for its verdict"
-          runbook: docs/operations.md#rushroombidsslow
+          runbook: docs/operations/runbooks.md#rushroombidsslow
       - alert: RushroomEdgeFull
         expr: increase(rushroom_edge_connections_total{fate="turned_away"}[5m]) > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} turned {{ printf \"%.0f\" $value }} connections away in five minutes"
-          runbook: docs/operations.md#rushroomedgefull
+          runbook: docs/operations/runbooks.md#rushroomedgefull
       - alert: RushroomWorkGivenUp
         expr: sum(rushroom_shard_undone_goods{work="given_up"}) > 0
         for: 1m
         labels: {severity: ticket}
         annotations:
           summary: "sellers' pictures and films that were tried too often: {{ $value }}"
-          runbook: docs/operations.md#rushroomworkgivenup
+          runbook: docs/operations/runbooks.md#rushroomworkgivenup
 
   - name: rushroom-changes
     rules:
@@ -222,17 +222,17 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value }} moves are under way and none goes on"
-          runbook: docs/operations.md#rushroommovestuck
+          runbook: docs/operations/runbooks.md#rushroommovestuck
       - alert: RushroomMovesPaused
         expr: max(rushroom_moves_paused) == 1
         for: 1h
         labels: {severity: ticket}
         annotations:
           summary: "moves have been paused for an hour: dead nodes aren't replaced"
-          runbook: docs/operations.md#rushroommovespaused
+          runbook: docs/operations/runbooks.md#rushroommovespaused
       - alert: RushroomForced
         expr: sum(increase(rushroom_node_admin_changes_total{forced="yes", outcome="done"}[10m])) > 0
         labels: {severity: info}
         annotations:
           summary: "a guard rail was overridden by force"
-          runbook: docs/operations.md#rushroomforced
+          runbook: docs/operations/runbooks.md#rushroomforced

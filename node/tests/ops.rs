@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   docs/ops/alerts.yml, dashboard.json --names of metrics--> declared in some metrics.rs?  on a real node's /metrics?
-//!                      '--names of alerts--> a runbook in docs/operations.md?  a unit test?  fired for real by `chaos alerts`?
+//!                      '--names of alerts--> a runbook in docs/operations/runbooks.md?  a unit test?  fired for real by `chaos alerts`?
 //! ```
 //!
 //! Whether the rules are rules, and what they say over made-up data, is `promtool`'s business (`.ci/stages lint`).
@@ -98,11 +98,11 @@ fn every_alert_has_a_runbook_a_unit_test_and_a_link() {
     let links = after(&rules, "runbook:");
     let wanted: Vec<_> = alerts
         .iter()
-        .map(|a| format!("docs/operations.md#{}", a.to_lowercase()))
+        .map(|a| format!("docs/operations/runbooks.md#{}", a.to_lowercase()))
         .collect();
     assert_eq!(links, wanted, "each alert links the runbook of its own name");
 
-    let operations = read("docs/operations.md");
+    let operations = read("docs/operations/runbooks.md");
     let headings: BTreeSet<_> = after(&operations, "### Rushroom")
         .into_iter()
         .map(|h| format!("Rushroom{h}"))
@@ -110,7 +110,7 @@ fn every_alert_has_a_runbook_a_unit_test_and_a_link() {
     assert_eq!(
         headings.iter().collect::<BTreeSet<_>>(),
         once,
-        "headings of docs/operations.md (left), alerts (right)"
+        "headings of docs/operations/runbooks.md (left), alerts (right)"
     );
 
     let tests: BTreeSet<_> = after(&read("docs/ops/alerts.test.yml"), "- alertname:")
