@@ -1,0 +1,1 @@
+"""Records what a release stores, and reads it back with the build under test."""

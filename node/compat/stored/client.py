@@ -1,0 +1,30 @@
+"""An HTTP API client that acts as one of a fixture's users, and treats any refusal as an error."""
+
+from dataclasses import dataclass
+from typing import Any
+
+from cluster import Response, request
+
+
+@dataclass(frozen=True)
+class Client:
+    url: str
+    token: str
+
+    def send(self, method: str, path: str, body: object = None, headers: dict[str, str] | None = None) -> Response:
+        response = request(self.url + path, method, body, {"Authorization": f"Bearer {self.token}"} | (headers or {}))
+        if response.status >= 300:
+            raise AssertionError(f"{method} {path} returned {response.status}: {response.body.decode()}")
+        return response
+
+    def get(self, path: str) -> Any:
+        return self.send("GET", f"/api/v1/{path}").json()
+
+    def post(self, path: str, **body: object) -> Any:
+        return self.send("POST", f"/api/v1/{path}", body).json()
+
+    def put(self, path: str, **body: object) -> None:
+        self.send("PUT", f"/api/v1/{path}", body)
+
+    def bid(self, auction: str, key: str, body: dict[str, Any]) -> Any:
+        return self.send("POST", f"/api/v1/auctions/{auction}/bids", body, {"Idempotency-Key": key}).json()

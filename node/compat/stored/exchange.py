@@ -1,0 +1,126 @@
+"""Recorded HTTP exchanges, and the rules by which a later response counts as the same.
+
+A response may have additional object fields. A missing field, a changed value or a list of another length is a
+difference. The exceptions are named in this file, each with its reason.
+"""
+
+import dataclasses
+import hashlib
+import json
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from cluster import TIMEOUT_S, Response, request
+
+# Where a value is stored. A backup holds only `shard` values.
+Source = Literal["shard", "replica", "archive", "files", "map"]
+EVENTUALLY_CONSISTENT: set[Source] = {"replica", "archive", "map"}
+
+# The shard's clock at the time of the request.
+VOLATILE = {"now"}
+# A restart stalls the shard's clock, which appends a `held` event to each running auction. These fields of the auction
+# describe its last event. The recorded events are still compared, hashes included.
+LAST_EVENT = {"seq", "h", "ct"}
+# Lists whose entries expire by the wall clock, and the field that says when: sessions, and users muted in a chat.
+EXPIRING = {"sessions": "ends_ms", "quiet": "until_ms"}
+# An entry that expires while the test runs may be present or absent.
+EXPIRY_MARGIN_MS = 3_600_000
+
+
+@dataclass(frozen=True)
+class Exchange:
+    """A request that changes nothing (a read, or a retry of a bid), and the release's response."""
+
+    source: Source
+    path: str
+    user: str | None = None
+    # A retried bid has both.
+    idempotency_key: str | None = None
+    body: dict[str, Any] | None = None
+    status: int = 200
+    value: Any = None
+
+    def send(self, url: str, tokens: dict[str, str]) -> "Exchange":
+        """Returns this exchange with the response of the node at `url`."""
+        headers = {"Authorization": f"Bearer {tokens[self.user]}"} if self.user else {}
+        if self.idempotency_key:
+            headers["Idempotency-Key"] = self.idempotency_key
+        response = request(url + self.path, "POST" if self.body else "GET", self.body, headers)
+        return dataclasses.replace(self, status=response.status, value=_decode(self.path, response))
+
+    def differences(self, url: str, tokens: dict[str, str]) -> list[str]:
+        actual = self.send(url, tokens)
+        label = f"{url}{self.path} as {self.user or 'anonymous'}"
+        if actual.status != self.status:
+            return [f"{label}: status was {self.status}, is {actual.status}: {actual.value}"]
+        return [f"{label}: {difference}" for difference in compare(self.value, actual.value)]
+
+
+def _decode(path: str, response: Response) -> Any:
+    if response.status >= 400:
+        # A problem's wording may change. A refused bid's `dup` shows that the refusal is still remembered.
+        problem = response.json() if response.headers.get_content_type() == "application/problem+json" else {}
+        return {"code": problem.get("code"), "dup": problem.get("verdict", {}).get("dup")}
+    if path.startswith("/api/v1/auctions/") and "/export" in path:
+        head, *events = map(json.loads, response.body.splitlines())
+        # With `replica=local`, the last line is the replica's Raft position, which moves.
+        return {"head": head, "events": events[:-1] if "replica=local" in path else events}
+    if response.headers.get_content_type() != "application/json":
+        return {"bytes": len(response.body), "sha256": hashlib.sha256(response.body).hexdigest()}
+    if "/events" in path:
+        return {"events": response.json()["items"]}
+    if path == "/api/v1/cluster":
+        # The rest is leadership and Raft progress.
+        return {"nodes": response.json()["nodes"]}
+    return response.json()
+
+
+def compare(recorded: Any, actual: Any, where: str = "$") -> Iterator[str]:
+    """Yields one message for each difference."""
+    if isinstance(recorded, dict) and isinstance(actual, dict):
+        is_running = recorded.get("phase") in ("live", "paused") and "title" in recorded
+        ignored = VOLATILE | LAST_EVENT if is_running else VOLATILE
+        for name in sorted(recorded.keys() - ignored):
+            if name in actual:
+                yield from compare(*_comparable(name, recorded[name], actual[name]), f"{where}.{name}")
+            else:
+                yield f"{where}.{name} is missing"
+    elif isinstance(recorded, list) and isinstance(actual, list):
+        if len(recorded) != len(actual):
+            yield f"{where} had {len(recorded)} entries, has {len(actual)}"
+        for index, pair in enumerate(zip(recorded, actual, strict=False)):
+            yield from compare(*pair, f"{where}[{index}]")
+    elif type(recorded) is not type(actual) or recorded != actual:
+        yield f"{where} was {recorded!r}, is {actual!r}"
+
+
+def _comparable(name: str, recorded: Any, actual: Any) -> tuple[Any, Any]:
+    """Removes the list entries that may differ: expired ones, and `held` events after the last recorded event."""
+    if not isinstance(recorded, list) or not isinstance(actual, list):
+        return recorded, actual
+    if name in EXPIRING:
+        field, horizon = EXPIRING[name], time.time() * 1000 + EXPIRY_MARGIN_MS
+        recorded, actual = ([e for e in side if e.get(field, horizon) >= horizon] for side in (recorded, actual))
+    elif name == "events" and recorded and recorded[-1]["ty"] != "close":
+        actual = actual[: len(recorded)] + [event for event in actual[len(recorded) :] if event.get("ty") != "held"]
+    return recorded, actual
+
+
+def served_by(node_id: int, exchanges: list[Exchange]) -> list[Exchange]:
+    """Images are stored on the node that took the upload. The others return that node's address for them."""
+    return [exchange for exchange in exchanges if node_id == 1 or "/goods" not in exchange.path]
+
+
+def check(exchanges: list[Exchange], url: str, tokens: dict[str, str], timeout_s: float = TIMEOUT_S) -> list[str]:
+    """Returns every difference at the node at `url`. Only eventually consistent reads get time to catch up."""
+    found: list[str] = []
+    deadline = time.monotonic() + timeout_s
+    for exchange in exchanges:
+        differences = exchange.differences(url, tokens)
+        while differences and exchange.source in EVENTUALLY_CONSISTENT and time.monotonic() < deadline:
+            time.sleep(0.1)
+            differences = exchange.differences(url, tokens)
+        found += differences
+    return found

@@ -1,0 +1,222 @@
+"""The build under test opens what every release stored, returns the same values, and continues from them.
+
+A failure here means that the build breaks existing installations. Fix the build: never record a fixture again.
+"""
+
+import dataclasses
+import json
+import shutil
+import tempfile
+import time
+import unittest
+from pathlib import Path
+
+from cluster import NodeExited, request, run
+from stored import cql
+from stored.client import Client
+from stored.exchange import EXPIRY_MARGIN_MS, check, compare, served_by
+from stored.fixtures import Fixture, releases, restartable, unpack
+from stored.scenario import HIDDEN_MAXIMUM, INCREMENT, PREFIXES
+
+
+class StoredDataCase(unittest.TestCase):
+    maxDiff = None
+
+    def scratch(self):
+        return Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def succeeds(self, *arguments):
+        result = run(*arguments)
+        self.assertEqual(result.returncode, 0, f"{arguments}\n{result.stdout}{result.stderr}")
+        return result.stdout
+
+    def fails(self, message, *arguments):
+        result = run(*arguments)
+        self.assertEqual(result.returncode, 1, f"{arguments}\n{result.stdout}{result.stderr}")
+        self.assertIn(message, result.stdout + result.stderr)
+
+    def backup(self, release):
+        directory = self.scratch()
+        unpack(release / "backup.tar.xz", directory)
+        return directory
+
+
+class ReleasedData(StoredDataCase):
+    def test_one_node_data_directory(self):
+        for release in releases():
+            with self.subTest(release.parent.name):
+                self.reopen(Fixture.load(release / "one-node"))
+
+    def test_three_node_data_directories(self):
+        for release in releases():
+            with self.subTest(release.parent.name):
+                self.reopen(Fixture.load(release / "three-nodes"))
+
+    def test_backup(self):
+        for release in releases():
+            with self.subTest(release.parent.name):
+                self.restore(Fixture.load(release / "three-nodes"), self.backup(release).as_uri())
+
+    def test_export(self):
+        for release in releases():
+            with self.subTest(release.parent.name):
+                export = release / "export.jsonl"
+                auction = json.loads(export.read_bytes().splitlines()[0])["auction"]
+                report = self.succeeds("verify", export)
+                for field in ("id", "leader", "price"):
+                    self.assertIn(str(auction[field]), report)
+
+    def test_cql_schema(self):
+        for release in releases():
+            with self.subTest(release.parent.name):
+                self.assertEqual(cql.differences((release / "schema.cql").read_text(), cql.SCHEMA.read_text()), [])
+
+    def reopen(self, fixture):
+        cluster = fixture.cluster(self.scratch())
+        for node in cluster.nodes:
+            self.succeeds("wal", "verify", node.data)
+        with cluster:
+            for node in cluster.nodes:
+                exchanges = served_by(node.id, fixture.exchanges)
+                self.assertEqual(check(exchanges, node.http, fixture.manifest.tokens), [], node.log_tail())
+            self.assert_continues(fixture, cluster.nodes[-1].http)
+
+    def restore(self, fixture, backup):
+        self.succeeds("admin", "backup", "verify", backup)
+        settings = fixture.manifest.settings
+        with restartable(self.scratch(), 1, settings) as cluster:
+            (node,) = cluster.nodes
+            # Shard 0 is the cluster map, which a new cluster creates for itself.
+            for shard in range(1, int(settings["cluster.shards"]) + 1):
+                self.succeeds(
+                    "admin", "--node", node.grpc, "restore", "--from", backup, "--shard", str(shard), "--force", "test"
+                )
+            in_backup = [exchange for exchange in fixture.exchanges if exchange.source == "shard"]
+            self.assertEqual(check(in_backup, node.http, fixture.manifest.tokens), [], node.log_tail())
+            self.assert_continues(fixture, node.http)
+
+    def assert_continues(self, fixture, url):
+        """New commands work on the stored state, including the parts of it that no read shows."""
+        ids, tokens = fixture.manifest.ids, fixture.manifest.tokens
+        for prefix in PREFIXES:
+            seller, winner, rival = (Client(url, tokens[f"{prefix}-{role}"]) for role in ("seller", "winner", "rival"))
+            live = f"{prefix}-live"
+
+            below, above = HIDDEN_MAXIMUM - 2 * INCREMENT, HIDDEN_MAXIMUM + INCREMENT
+            for amount, leader, price in ((below, "winner", below + INCREMENT), (above, "rival", above)):
+                verdict = rival.bid(live, f"new-{amount}", {"amount": amount})
+                expected = {"ok": True, "dup": False, "leader": ids[f"{prefix}-{leader}"], "price": price}
+                self.assertEqual({field: verdict[field] for field in expected}, expected)
+
+            operator = Client(url, tokens["operator"])
+            self.assertEqual(operator.post(f"auctions/{prefix}-paused/resume")["phase"], "live")
+            self.assertEqual(seller.post(f"auctions/{prefix}-draft/start")["phase"], "live")
+            self.assertEqual(seller.post(f"auctions/{prefix}-order-held/order", step="settle")["stage"], "settled")
+            self.assertEqual(rival.post(f"auctions/{prefix}-order-offered/order", step="pay")["stage"], "held")
+
+            for auction in (live, f"{prefix}-paused", f"{prefix}-draft"):
+                export = self.scratch() / "export.jsonl"
+                export.write_bytes(winner.send("GET", f"/api/v1/auctions/{auction}/export").body)
+                self.succeeds("verify", export)
+
+            self.assert_session_refreshes(fixture, url, f"{prefix}-winner")
+
+    def assert_session_refreshes(self, fixture, url, user):
+        """The longest session lasts ten years. After that, the key must still be recognised as one that has ended."""
+        account = next(e.value for e in fixture.exchanges if (e.path, e.user) == ("/api/v1/me", user))
+        left_ms = account["sessions"][0]["ends_ms"] - time.time() * 1000
+        response = request(f"{url}/api/v1/auth/refresh", "POST", {"key": fixture.manifest.refresh_keys[user]})
+        outcome = response.json()["user"]["id"] if response.status == 200 else response.json()["code"]
+        allowed = [account["id"]] * (left_ms > 0) + ["session_ended"] * (left_ms < EXPIRY_MARGIN_MS)
+        self.assertIn(outcome, allowed)
+
+
+class GuardDetectsLoss(StoredDataCase):
+    """Each check fails when something is taken away from a copy of the oldest fixtures."""
+
+    def setUp(self):
+        self.release = releases()[0]
+        self.fixture = Fixture.load(self.release / "one-node")
+        self.tokens = self.fixture.manifest.tokens
+
+    def test_missing_wal_segment(self):
+        cluster = self.fixture.cluster(self.scratch())
+        (node,) = cluster.nodes
+        max(node.data.rglob("*.seg")).unlink()
+        self.fails("damaged", "wal", "verify", node.data)
+        with self.assertRaises(NodeExited), cluster:
+            pass
+
+    def test_missing_snapshots(self):
+        cluster = self.fixture.cluster(self.scratch())
+        (node,) = cluster.nodes
+        shutil.rmtree(node.data / "raft/snapshots")
+        with self.assertRaises(NodeExited), cluster:
+            pass
+        self.assertIn("log_without_snapshot", node.log_tail())
+
+    def test_missing_files_and_archive(self):
+        cluster = self.fixture.cluster(self.scratch())
+        (node,) = cluster.nodes
+        for directory in ("items", "recordings", "archive"):
+            shutil.rmtree(node.data / directory)
+        lost = [e for e in self.fixture.exchanges if e.source == "files" or "/chat/history" in e.path]
+        self.assertGreater(len(lost), 0)
+        with cluster:
+            for exchange in lost:
+                self.assertNotEqual(exchange.differences(node.http, self.tokens), [], exchange.path)
+
+    def test_changed_value(self):
+        recorded = next(e for e in self.fixture.exchanges if e.path.endswith("-sold"))
+        price = recorded.value["price"]
+        changed = dataclasses.replace(recorded, value=recorded.value | {"price": price + 1})
+        with self.fixture.cluster(self.scratch()) as cluster:
+            (difference,) = check([changed], cluster.nodes[0].http, self.tokens)
+        self.assertIn(f"$.price was {price + 1}, is {price}", difference)
+
+    def test_corrupt_backup(self):
+        backup = self.backup(self.release)
+        part = max(backup.rglob("part-*"))
+        content = bytearray(part.read_bytes())
+        content[len(content) // 2] ^= 1
+        part.write_bytes(content)
+        self.fails("backup_damaged", "admin", "backup", "verify", backup.as_uri())
+
+    def test_edited_export(self):
+        lines = (self.release / "export.jsonl").read_bytes().splitlines(keepends=True)
+        export = self.scratch() / "export.jsonl"
+        export.write_bytes(b"".join(lines[:2] + lines[3:]))
+        self.fails("event.", "verify", export)
+
+    def test_changed_cql_schema(self):
+        released = (self.release / "schema.cql").read_text()
+        self.assertEqual(cql.differences(released, released + "ALTER TABLE auctions ADD note text;"), [])
+        for current in (
+            released.replace("seller text, ", ""),
+            released.replace("at_ms bigint", "at_ms int"),
+            released.replace("(list, span))", "(span, list))"),
+            released.split("\n", 1)[1],
+            released + "ALTER TABLE auctions DROP seller;",
+        ):
+            self.assertNotEqual(cql.differences(released, current), [], current)
+
+    def test_comparison_rules(self):
+        bid, held, close = ({"ty": kind} for kind in ("bid", "held", "close"))
+        live, closed = ({"title": "Tea", "phase": phase, "seq": 1, "ends_at": 9} for phase in ("live", "closed"))
+        for recorded, actual, is_same in (
+            ({"a": 1}, {"a": 1, "b": 2}, True),
+            ({"a": 1, "b": None}, {"a": 1}, False),
+            ({"a": 1}, {"a": True}, False),
+            ({"a": [1, 2]}, {"a": [1]}, False),
+            ({"a": [1]}, {"a": [1, 2]}, False),
+            ({"events": [bid]}, {"events": [bid, held]}, True),
+            ({"events": [bid]}, {"events": [bid, bid]}, False),
+            ({"events": [bid, held]}, {"events": [bid]}, False),
+            ({"events": [close]}, {"events": [close, held]}, False),
+            (live, live | {"seq": 2}, True),
+            (live, live | {"ends_at": 8}, False),
+            (closed, closed | {"seq": 2}, False),
+            ({"sessions": [{"ends_ms": 1}]}, {"sessions": []}, True),
+            ({"sessions": [{"ends_ms": 2**53}]}, {"sessions": []}, False),
+        ):
+            self.assertEqual(not list(compare(recorded, actual)), is_same, (recorded, actual))
