@@ -1,5 +1,4 @@
-# The two commands that matter are `make demo` and `make test`; the rest are their parts. ARGS goes to the command.
-# `verify`-like targets only read; `fix` writes.
+# The main targets are `make demo`, `make test` and `make test-full`. `make help` lists all of them. ARGS goes to the command.
 ARGS ?=
 CARGO ?= cargo
 # Where cargo puts things, wherever that is (CARGO_TARGET_DIR, workspace config …).
@@ -8,30 +7,35 @@ TARGET = $(shell $(CARGO) metadata --no-deps --format-version 1 | sed 's/.*"targ
 # A target that others need takes ARGS only when it was asked for by name.
 own = $(if $(filter $@,$(MAKECMDGOALS)),$(ARGS))
 
-.PHONY: help demo demo-full test web build fix lint api alerts bench bench-peers bench-media bench-sides bench-archive chaos roll sim fuzz FORCE
+.PHONY: help demo demo-full test test-full web dev-build build fix lint api alerts bench bench-peers bench-media bench-sides bench-archive chaos roll sim fuzz FORCE
 
 help: ## this list (ARGS: only the lines with that word)
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | grep -iF -- "$(own)"
 
-demo: web build ## a cluster of three nodes in two regions with a running show, on this machine
-	$(TARGET)/release/rushroom demo $(ARGS)
+demo: dev-build ## a local cluster of three nodes in two regions, with live auctions and bots
+	$(TARGET)/debug/rushroom demo $(ARGS)
 
-demo-full: web build ## the same with Redis, Cassandra, an S3 server and somebody who signs people in (installs what is missing)
-	.ci/full out/services $(TARGET)/release/rushroom demo $(ARGS)
+demo-full: dev-build ## the same with Redis, Cassandra, an S3 server and an OIDC provider (installs what is missing)
+	.ci/full out/services $(TARGET)/debug/rushroom demo $(ARGS)
 
-test: ## everything: web, lint, unit, build, sim, api, pages, smoke, chaos, roll, video (ARGS: the stages to run)
+test: ## the default suite: web, lint, unit, compat, e2e, sim, smoke (ARGS: the stages to run)
 	.ci/stages $(ARGS)
 
-web: router/web/dist/favicon.svg ## the web page, if its sources changed (ARGS go to vite: "--sourcemap", and build it anyway)
+test-full: ## the default suite with latency limits and Cassandra, plus build, api, pages, chaos, roll, video, install (ARGS: stages)
+	.ci/stages --full $(ARGS)
+
+web: router/web/dist/favicon.svg ## the web app in router/web/dist; cargo builds its own copy to embed (ARGS go to vite: "--sourcemap")
 
 # What `make web` was given; another way of building is another result, whatever the sources' age.
 web_args = $(if $(filter web,$(MAKECMDGOALS)),$(ARGS))
 
-# Not index.html: `cargo build` without Node writes a placeholder of that name.
 router/web/dist/favicon.svg: $(shell find router/web/src router/web/public router/web/index.html router/web/package-lock.json router/web/vite.config.ts -type f 2>/dev/null) $(if $(web_args),FORCE)
 	cd router/web && npm ci --no-audit --no-fund && $(if $(web_args),npm run check && npx vite build $(web_args),npm run build)
 
 FORCE:
+
+dev-build: ## rushroom alone, in the profile that compiles fastest
+	$(CARGO) build --locked -p node $(own)
 
 build: ## the two binaries, optimised
 	$(CARGO) build --release --locked -p node -p chaos $(own)

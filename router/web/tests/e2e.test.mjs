@@ -1,0 +1,65 @@
+// The whole product in Chromium against three real nodes: the seller goes live, two bidders watch and bid, the leader of
+// the auction's shard is killed, and one bidder wins. `make test` runs this file, so it asserts outcomes and no latencies;
+// show.test.mjs covers the same path with latency limits.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import * as browser from './lib/browser.mjs';
+import { startCluster } from './lib/cluster.mjs';
+import * as act from './lib/people.mjs';
+
+/** No page is connected to this node, so killing it tests only the failover of the shard. */
+const LEADER = 2;
+/** Bidding stops once this little time is left, so no bid races the close. */
+const STOP_BIDDING_MS = 30_000;
+const HANG_GUARD_MS = 60_000;
+
+async function openPage(chrome) {
+  const user = await browser.person(chrome, { width: 800, height: 600 });
+  user.page.setDefaultTimeout(HANG_GUARD_MS);
+  return user;
+}
+
+test('an auction with live video is won after its leader is killed', { timeout: 400_000 }, async (t) => {
+  const cluster = await startCluster('e2e');
+  const chrome = await browser.launch();
+  t.after(async () => {
+    await browser.wreckage(t);
+    await chrome.close();
+    await cluster.stop();
+  });
+  const [seller, winner, loser] = [await openPage(chrome), await openPage(chrome), await openPage(chrome)];
+  const users = [seller, winner, loser];
+  const bid = async (bidder, amount) => act.everyoneSees(users, await act.custom(bidder, amount));
+  const videoPlays = (when) => Promise.all([winner, loser].map((viewer) => act.pictureMoves(viewer, when)));
+
+  const { id } = await act.createLedBy(cluster, seller, LEADER, { title: 'Celadon vase', seconds: 300 });
+  const readAuction = () => cluster.api(act.node(cluster, 1), `/api/v1/auctions/${id}`);
+  await act.onAir(seller);
+  await seller.page.click(browser.at('start'));
+  await seller.page.waitForSelector(`${browser.at('console')}[data-phase=live]`);
+  await act.enter(cluster, winner, act.node(cluster, 1), { id }, 'Mina');
+  await act.enter(cluster, loser, act.node(cluster, 3), { id }, 'Tom');
+  await videoPlays('before the kill');
+  await bid(loser, 10_000);
+
+  await cluster.kill(act.node(cluster, LEADER));
+  await bid(winner, 11_000);
+  await videoPlays('after the kill');
+
+  // Each doubling cuts the time left by the largest share that the rules allow.
+  let auction = await readAuction();
+  while (auction.ends_at - auction.now > STOP_BIDDING_MS) {
+    await bid(loser, auction.price * 2);
+    await bid(winner, auction.price * 4);
+    auction = await readAuction();
+  }
+
+  const outcomes = await act.outcomes(users);
+  const closed = await readAuction();
+  assert.match(closed.leader, /^guest-mina-/);
+  for (const outcome of outcomes) {
+    assert.deepEqual([outcome.outcome, outcome.winner, outcome.price], ['sold', closed.leader, auction.price]);
+  }
+  for (const { errors } of users) assert.deepEqual(errors, []);
+  assert.deepEqual([winner.loads(), loser.loads()], [1, 1], 'no page was reloaded');
+});
