@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   bind ports -> Host (disk, shards) -> Media -> gRPC (raft, shards, chat, relay, cluster) -> Edge (HTTP)
-//!   stop: Edge says 4503 -> Host hands leaderships over -> Media ends -> gRPC ends      within node.drain_ms
+//!   stop: Edge says 4503 -> Host hands leaderships over -> media clients move -> Media ends -> gRPC ends      within node.drain_ms
 //! ```
 //!
 //! Ports are bound before anything is started, so that a port in use costs an error message and nothing else. The
@@ -32,7 +32,7 @@ use router::{Commons, Edge, Hidden, Ports, ProviderOptions, Speaks};
 use sfu::Media;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -41,8 +41,13 @@ use tower::layer::util::{Identity as NoLayer, Stack};
 
 /// Stream events that wait to be told; the media plane waits beyond it.
 const STREAM_EVENTS_MAX: usize = 256;
-/// Viewers and sellers who were told that this node ends have so long to be served elsewhere.
-const MOVING: Duration = Duration::from_secs(1);
+/// How long a draining node keeps serving viewers, so that they can connect to another node first.
+const VIEWER_GRACE: Duration = Duration::from_secs(1);
+/// The same for publishers. It is longer because cutting one off takes the stream down for all viewers and may pause the auction.
+/// More would not help: three seconds after its last heartbeat, the other nodes declare this node's streams down (`wiring::orphans`).
+const PUBLISHER_GRACE: Duration = Duration::from_secs(3);
+/// The part of `node.drain_ms` that waiting for publishers leaves for the media shutdown, which finishes the recordings.
+const MEDIA_SHUTDOWN_RESERVE: Duration = Duration::from_secs(1);
 /// HTTP/2 windows of the gRPC server.
 const WINDOW: u32 = 1 << 20;
 
@@ -70,7 +75,8 @@ pub(crate) async fn run(
     let recorder = metrics::install(config.node_id)?;
     let http = listen("http.listen", config.http_listen, config.listen_backlog)?;
     let grpc = listen("grpc.listen", config.grpc_listen, config.listen_backlog)?;
-    tracing::info!(node = config.node_id, http = %http.local_addr()?, grpc = %grpc.local_addr()?, "starting");
+    let pid = std::process::id();
+    tracing::info!(node = config.node_id, pid, http = %http.local_addr()?, grpc = %grpc.local_addr()?, "starting");
 
     let mut node = build(&config, grpc).await?;
     // Not before the folder is known to be ours.
@@ -115,7 +121,8 @@ pub(crate) async fn run(
         () = stop.asked() => None,
         why = node.host.failed() => Some(why),
     };
-    let drained = tokio::time::timeout(Duration::from_millis(config.node_drain_ms), drain(node)).await;
+    let limit = Duration::from_millis(config.node_drain_ms);
+    let drained = tokio::time::timeout(limit, drain(node, limit)).await;
     tracing::info!(in_time = drained.is_ok(), "stopped");
     serving.abort();
     life.end(failed.as_deref());
@@ -165,12 +172,22 @@ impl Beside {
     }
 }
 
-async fn drain(node: Node) {
+/// Graceful shutdown. The caller cancels it after `limit`.
+async fn drain(node: Node, limit: Duration) {
+    let began = Instant::now();
+    let log_step = |step: &str| tracing::info!(drain_ms = began.elapsed().as_millis() as u64, "drain: {step}");
     tracing::info!("draining");
     node.media.retire();
     node.edge.shutdown().await;
+    log_step("WebSockets closed");
     node.host.shutdown().await;
-    node.media.emptied(MOVING).await;
+    log_step("shard replicas stopped");
+    let available = limit.saturating_sub(began.elapsed() + MEDIA_SHUTDOWN_RESERVE);
+    tokio::join!(
+        node.media.emptied(VIEWER_GRACE),
+        node.media.wait_for_publishers(PUBLISHER_GRACE.min(available)),
+    );
+    log_step("closing the remaining media sessions");
     node.media.shutdown().await;
     let _ = node.grpc_stop.send(());
 }

@@ -254,8 +254,8 @@ impl Publication {
             .is_some_and(|p| p.session == self.session)
     }
 
-    /// The publisher is gone.
-    async fn end(&self) {
+    /// The publisher is gone; `reason` is for the log.
+    async fn end(&self, reason: &str) {
         self.stop.cancel();
         let current = {
             let mut publisher = self.stage.publisher.lock();
@@ -268,6 +268,20 @@ impl Publication {
         self.stage.pins.fetch_sub(1, Ordering::AcqRel);
         metrics::publishers(-1.0);
         let Some(media) = self.media.upgrade() else { return };
+        // A shutdown also cancels the publication and closes its connection, so it takes precedence.
+        let reason = if media.stop.is_cancelled() {
+            "node shutdown"
+        } else {
+            reason
+        };
+        tracing::info!(
+            auction = %self.stage.auction,
+            stream = self.stream,
+            epoch = self.epoch,
+            reason,
+            drain_ms = media.drain_ms(),
+            "publisher ended"
+        );
         media.publishers.lock().remove(&self.session);
         if current {
             self.stage.clear_live(&self.stream);
@@ -292,7 +306,7 @@ async fn supervise(
 ) {
     let mut deadline = Some(tokio::time::Instant::now() + handshake);
     let mut look = tokio::time::interval(LOOK_EVERY);
-    loop {
+    let reason = loop {
         let expired = async {
             match deadline {
                 Some(at) => tokio::time::sleep_until(at).await,
@@ -300,8 +314,8 @@ async fn supervise(
             }
         };
         tokio::select! {
-            () = publication.stop.cancelled() => break,
-            () = expired => break,
+            () = publication.stop.cancelled() => break "session deleted or superseded",
+            () = expired => break "handshake or reconnect timeout",
             _ = look.tick() => {
                 if let Some(took) = reports::round_trip(&connection).await {
                     publication.uplink.round_trip(took);
@@ -309,11 +323,12 @@ async fn supervise(
             }
             changed = state.changed() => {
                 if changed.is_err() {
-                    break;
+                    break "connection dropped";
                 }
                 match *state.borrow_and_update() {
                     RTCPeerConnectionState::Connected => deadline = None,
-                    RTCPeerConnectionState::Failed | RTCPeerConnectionState::Closed => break,
+                    RTCPeerConnectionState::Failed => break "connection failed",
+                    RTCPeerConnectionState::Closed => break "connection closed",
                     RTCPeerConnectionState::Disconnected => {
                         deadline = Some(tokio::time::Instant::now() + grace);
                     }
@@ -329,8 +344,8 @@ async fn supervise(
                 }
             }
         }
-    }
-    publication.end().await;
+    };
+    publication.end(reason).await;
     let _ = connection.close().await;
 }
 

@@ -31,7 +31,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::sync_channel;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::{mpsc, watch};
@@ -107,6 +107,7 @@ pub(crate) struct Inner {
     pub(crate) stop: CancellationToken,
     /// Leases of relayed streams aren't renewed any more.
     retiring: CancellationToken,
+    drain_began: OnceLock<Instant>,
     pub(crate) tasks: TaskTracker,
     pub(crate) clock: Clock,
     identity: Arc<Identity>,
@@ -207,6 +208,7 @@ impl Media {
             epoch: AtomicU32::new(epoch),
             stop,
             retiring: CancellationToken::new(),
+            drain_began: OnceLock::new(),
             tasks,
             clock,
             edge,
@@ -268,6 +270,7 @@ impl Media {
             return;
         };
         if let Some(held) = stage.publisher.lock().as_ref() {
+            tracing::info!(auction, stream, "stopping the publisher: its stream was declared down");
             held.stop.cancel();
         }
     }
@@ -342,19 +345,20 @@ impl Media {
     /// This node is about to end: nodes that it relays to go to another parent, one by one and while it still feeds them. Streams
     /// that come in here are served on.
     pub fn retire(&self) {
+        self.inner.drain_began.get_or_init(Instant::now);
         self.inner.retiring.cancel();
     }
 
     /// Waits until all viewers and sellers have gone, at most `patience`: those who were told that this node ends connect to
     /// another one first.
     pub async fn emptied(&self, patience: Duration) {
-        let gone = async {
-            let mut look = tokio::time::interval(EMPTY_LOOK);
-            while !(self.inner.edge.is_empty() && self.inner.publishers.lock().is_empty()) {
-                look.tick().await;
-            }
-        };
-        let _ = tokio::time::timeout(patience, gone).await;
+        let is_empty = || self.inner.edge.is_empty() && self.inner.publishers.lock().is_empty();
+        poll_until(patience, is_empty).await;
+    }
+
+    /// Waits until all publishers have disconnected, at most `timeout`.
+    pub async fn wait_for_publishers(&self, timeout: Duration) {
+        poll_until(timeout, || self.inner.publishers.lock().is_empty()).await;
     }
 
     /// Ends all sessions, tasks and threads, and waits for them.
@@ -388,6 +392,16 @@ impl Media {
             stage.demand(|demand| demand.release(request.node));
         }
     }
+}
+
+async fn poll_until(timeout: Duration, is_done: impl Fn() -> bool) {
+    let done = async {
+        let mut tick = tokio::time::interval(EMPTY_LOOK);
+        while !is_done() {
+            tick.tick().await;
+        }
+    };
+    let _ = tokio::time::timeout(timeout, done).await;
 }
 
 fn refusal<T>(result: Result<T, MediaError>) -> Result<T, MediaError> {
@@ -461,6 +475,11 @@ impl Inner {
         let entered = enter(&stage);
         self.carried.send_modify(|count| *count += 1);
         Ok((stage, entered))
+    }
+
+    /// Time since this node began to drain, for log lines; `None` unless it is draining.
+    pub(crate) fn drain_ms(&self) -> Option<u64> {
+        self.drain_began.get().map(|began| began.elapsed().as_millis() as u64)
     }
 
     /// Tells the auction; waits for room, so that no event is lost.
@@ -566,14 +585,23 @@ impl Inner {
     }
 
     fn set_origin(&self, stage: &Arc<Stage>, origin: Option<u64>) {
-        stage
-            .news
-            .send_if_modified(|news| std::mem::replace(&mut news.origin, origin) != origin);
+        let mut previous = None;
+        let changed = stage.news.send_if_modified(|news| {
+            previous = std::mem::replace(&mut news.origin, origin);
+            previous != origin
+        });
+        if changed {
+            let drain_ms = self.drain_ms();
+            tracing::info!(auction = %stage.auction, ?previous, ?origin, drain_ms, "stream origin changed");
+        }
         let mut publisher = stage.publisher.lock();
         let Some(held) = publisher.as_mut() else { return };
         match origin {
             Some(node) if node == self.options.node => held.confirmed = true,
-            Some(_) if held.confirmed => held.stop.cancel(),
+            Some(node) if held.confirmed => {
+                tracing::info!(auction = %stage.auction, node, "stopping the publisher: the seller moved to another node");
+                held.stop.cancel();
+            }
             // Old news: our publisher's first packet is younger than what the auction says.
             _ => {}
         }

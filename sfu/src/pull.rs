@@ -357,6 +357,10 @@ impl Puller {
         }
         let same = held.filter(|live| live.id == stream.id && live.number == stream.number);
         let is_fresh = same.is_none();
+        if is_fresh {
+            let (auction, epoch) = (&self.stage.auction, stream.epoch);
+            tracing::info!(%auction, stream = stream.id, epoch, parent = peer.node, "relaying a new stream");
+        }
         let live = same.unwrap_or_else(|| Arc::new(self.make_live(&stream)));
         let before = live.tracks.load().len();
         self.add_tracks(&live, &stream);
