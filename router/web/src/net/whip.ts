@@ -22,6 +22,8 @@ const LEFT_MS = 3_000;
 /** A connection that is to take over opens within this; how often it is looked at. */
 const OPEN_MS = 5_000;
 const SOON_MS = 40;
+/** Offers that `move` makes before it gives up: the next node may be down, or be the draining one again. */
+const MOVE_ATTEMPTS = 3;
 
 /** A source that is open, and what else must end with it. */
 interface Taken { media: MediaStream; stop: () => void }
@@ -84,7 +86,7 @@ export class Broadcaster {
   }
 
   /** The node is about to end: another takes the same source, and has it before this one lets go. */
-  async move(): Promise<void> {
+  async move(attempts = MOVE_ATTEMPTS): Promise<void> {
     const old = this.#session;
     const media = this.#taken?.media;
     if (!old || !media || this.#next || this.onAir.value !== 'live') return;
@@ -94,7 +96,9 @@ export class Broadcaster {
     this.#next = undefined;
     if (!isLive || this.#session !== old) {
       next.end();
-      return;
+      if (this.#session !== old || attempts <= 1) return;
+      elsewhere();
+      return this.move(attempts - 1);
     }
     this.#session = next;
     this.#state(next);
