@@ -2,18 +2,17 @@
 //!
 //! A token has no number of its own; when it ends tells when it was made. So what is known of a person is the latest end that no good token
 //! has any more, and that it may be forgotten then.
+//!
+//! An entry is never evicted before it expires, because that would make revoked tokens valid again. The map is bounded by
+//! the number of accounts that were revoked within one token lifetime.
 
 use super::{User, wall_ms};
-use crate::bounded::make_room;
 use auction::Id;
 use parking_lot::Mutex;
 use std::{
     collections::HashMap,
     sync::atomic::{AtomicBool, Ordering},
 };
-
-/// People who are remembered.
-const DENIED_MAX: usize = 100_000;
 
 #[derive(Default)]
 pub(super) struct Denied {
@@ -28,7 +27,13 @@ impl Denied {
             return;
         }
         let mut denied = self.until_ms.lock();
-        make_room(&mut denied, DENIED_MAX, |until| *until > wall_ms());
+        if denied.len() == denied.capacity() {
+            let now_ms = wall_ms();
+            denied.retain(|_, until| *until > now_ms);
+            // Leave room for as many entries again, so that the sweeps cost constant time per insertion.
+            let live = denied.len();
+            denied.reserve(live);
+        }
         let until = denied.entry(person.clone()).or_default();
         *until = until_ms.max(*until);
         self.any.store(true, Ordering::Relaxed);
@@ -44,5 +49,31 @@ impl Denied {
     pub(super) fn holds(&self, user: &User) -> bool {
         let until = || self.until_ms.lock().get(&user.id).copied();
         self.any.load(Ordering::Relaxed) && until().is_some_and(|until| user.expires_at_ms <= until)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    fn account(n: usize) -> Id {
+        Id::parse(&format!("account-{n}")).unwrap()
+    }
+
+    #[test]
+    fn no_revocation_is_dropped_before_it_expires() {
+        const ACCOUNTS: usize = 100_001;
+        let (denied, until_ms) = (Denied::default(), wall_ms() + 3_600_000);
+        (0..ACCOUNTS).for_each(|n| denied.add(&account(n), until_ms));
+        assert_eq!(denied.all().len(), ACCOUNTS);
+    }
+
+    #[test]
+    fn expired_revocations_are_swept() {
+        let denied = Denied::default();
+        denied.until_ms.lock().insert(account(0), 1);
+        (1..100).for_each(|n| denied.add(&account(n), wall_ms() + 3_600_000));
+        assert!(!denied.until_ms.lock().contains_key(&account(0)));
     }
 }
