@@ -437,8 +437,10 @@ impl History {
     pub fn read<P: AsRef<Path>>(paths: &[P]) -> std::io::Result<History> {
         let mut history = History::default();
         for path in paths {
-            let text = std::fs::read_to_string(path)?;
-            history.add(&path.as_ref().display().to_string(), text);
+            let name = path.as_ref().display().to_string();
+            let text = std::fs::read_to_string(path)
+                .map_err(|error| std::io::Error::new(error.kind(), format!("reading {name}: {error}")))?;
+            history.add(&name, text);
         }
         Ok(history)
     }
