@@ -1,10 +1,10 @@
 //! `rushroom admin` against real nodes: what an operator sees, what is refused, and a node that comes and goes.
 
-use crate::common::{Cluster, PATIENCE, SHARDS, auction};
+use crate::common::{Cluster, PATIENCE, SHARDS, auction, run_admin};
 use client::Role;
 use serde_json::Value;
 use std::{
-    process::{Command, Output},
+    process::Command,
     time::{Duration, Instant},
 };
 use testkit::timing;
@@ -17,17 +17,7 @@ fn admin(cluster: &Cluster, at: usize, words: &str) -> (i32, String, String) {
 
 /// The same, of words that may be empty or hold spaces.
 fn said(cluster: &Cluster, at: usize, words: &[&str]) -> (i32, String, String) {
-    let output: Output = Command::new(env!("CARGO_BIN_EXE_rushroom"))
-        .args(["admin", "--node", &cluster.nodes[at].grpc, "--who", "olga"])
-        .args(words)
-        .output()
-        .unwrap();
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (
-        output.status.code().unwrap(),
-        text(&output.stdout),
-        text(&output.stderr),
-    )
+    run_admin(&cluster.nodes[at], words)
 }
 
 fn json(cluster: &Cluster, words: &str) -> Value {

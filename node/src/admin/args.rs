@@ -338,8 +338,11 @@ pub(super) struct Restore {
     #[arg(long, value_name = "URL")]
     pub(super) from: String,
     /// The shard.
-    #[arg(long, value_name = "ID")]
-    pub(super) shard: u32,
+    #[arg(long, value_name = "ID", required_unless_present = "all")]
+    pub(super) shard: Option<u32>,
+    /// Every auction shard, each from its newest backup. Nothing is restored unless all of them verify.
+    #[arg(long, conflicts_with_all = ["shard", "name", "on"])]
+    pub(super) all: bool,
     /// This backup, as `backup list` names it; else the shard's newest.
     #[arg(long)]
     pub(super) name: Option<String>,

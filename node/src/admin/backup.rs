@@ -6,7 +6,7 @@
 use super::args::{Backup, BackupCommand};
 use super::client::{Client, NotReached};
 use super::{json, wall_ms};
-use crate::backup::{Listed, Manifest, Store};
+use crate::backup::{Listed, Manifest, Store, missing_shards, shard_ranges};
 use crate::cli::{complain, say};
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
@@ -36,11 +36,15 @@ pub(super) async fn take(client: &Client, what: &Backup, as_json: bool) -> Resul
     } else {
         what.shard.iter().copied().map(ShardId).collect()
     };
+    let taken_ms = wall_ms();
+    if let (Some(store), true) = (&store, what.all) {
+        store.begin_cluster_backup(map.shards, taken_ms).await?;
+    }
     let mut done = Vec::new();
     let mut failed = 0;
     for (n, shard) in wanted.iter().enumerate() {
         let kept = match &store {
-            Some(store) => one(client, store, *shard).await,
+            Some(store) => one(client, store, *shard, taken_ms).await,
             None => match shown(client, *shard, as_json).await {
                 Ok(head) => {
                     done.push(json::image(&head));
@@ -89,7 +93,7 @@ async fn shown(client: &Client, shard: ShardId, as_json: bool) -> Result<pb::Ima
     Ok(head)
 }
 
-async fn one(client: &Client, store: &Store, shard: ShardId) -> Result<(String, Manifest)> {
+async fn one(client: &Client, store: &Store, shard: ShardId, taken_ms: u64) -> Result<(String, Manifest)> {
     let (head, body) = tried(client, shard, false).await?;
     let body = Bytes::from(body);
     let proven = raft_store::prove(body.clone()).context("the image that came is not sound")?;
@@ -97,7 +101,7 @@ async fn one(client: &Client, store: &Store, shard: ShardId) -> Result<(String, 
         proven.digest[..] == head.digest[..] && proven.index == head.index,
         "the image that came is not the one that was sent"
     );
-    Ok(store.put(shard.0, head.shards, &proven, &body, wall_ms()).await?)
+    Ok(store.put(shard.0, head.shards, &proven, &body, taken_ms).await?)
 }
 
 async fn tried(client: &Client, shard: ShardId, dry_run: bool) -> Result<(pb::ImageHead, Vec<u8>)> {
@@ -149,14 +153,14 @@ pub(super) async fn look(what: &BackupCommand, as_json: bool) -> Result<ExitCode
 
 async fn verify(store: &Store, shard: Option<u32>, as_json: bool) -> Result<ExitCode> {
     let listed = store.list(shard).await?;
-    let (mut sound, mut rows) = (0, Vec::new());
+    let (mut sound, mut rows) = (Vec::new(), Vec::new());
     let whole: Vec<&Listed> = listed.iter().filter(|l| l.manifest.is_some()).collect();
     for listed in &whole {
         let read = store.read(&listed.name).await;
         let told = read.as_ref().err().map(ToString::to_string);
         match &read {
             Ok((manifest, proven, _)) => {
-                sound += 1;
+                sound.push(manifest.clone());
                 if !as_json {
                     let (auctions, events) = (proven.auctions, proven.events);
                     say(&format!(
@@ -173,16 +177,25 @@ async fn verify(store: &Store, shard: Option<u32>, as_json: bool) -> Result<Exit
         rows.push(told!({"name": listed.name, "sound": told.is_none(), "why": told}));
     }
     let unfinished = listed.len() - whole.len();
+    let missing = match shard {
+        Some(_) => Vec::new(),
+        None => missing_shards(store.latest_cluster_backup().await?.as_ref(), &sound),
+    };
+    let (sound, found) = (sound.len(), whole.len());
     if as_json {
-        say(&format!("{:#}\n", told!({"verified": rows, "unfinished": unfinished})))?;
+        let report = told!({"verified": rows, "unfinished": unfinished, "missing_shards": missing});
+        say(&format!("{report:#}\n"))?;
     } else {
-        say(&format!(
-            "{sound} of {} sound; {unfinished} were not finished\n",
-            whole.len()
-        ))?;
+        say(&format!("{sound} of {found} sound; {unfinished} were not finished\n"))?;
+    }
+    if !missing.is_empty() {
+        complain(&format!(
+            "[backup_incomplete] the latest cluster backup lacks shards {}. Back them up, or verify one shard with --shard.",
+            shard_ranges(&missing)
+        ));
     }
     // An empty place proves nothing.
-    Ok(if sound == whole.len() && sound > 0 {
+    Ok(if sound == found && sound > 0 && missing.is_empty() {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE

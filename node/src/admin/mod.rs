@@ -16,6 +16,7 @@ mod backup;
 mod client;
 pub(crate) mod json;
 mod refound;
+mod restore_all;
 mod roll;
 mod run;
 mod service;

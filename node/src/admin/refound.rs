@@ -37,8 +37,7 @@ use std::{
 const TOLD_EVERY: Duration = Duration::from_secs(2);
 
 /// See the module.
-pub(super) async fn restore(client: &Client, what: &Restore, args: &AdminArgs) -> Result<ExitCode> {
-    let shard = ShardId(what.shard);
+pub(super) async fn restore(client: &Client, shard: ShardId, what: &Restore, args: &AdminArgs) -> Result<ExitCode> {
     let overview = client.overview().await?;
     if shard == ShardId::META || shard.0 > overview.map.shards {
         bail!(
@@ -50,7 +49,9 @@ pub(super) async fn restore(client: &Client, what: &Restore, args: &AdminArgs) -
     let store = Store::open(&what.from)?;
     let name = match &what.name {
         Some(name) => name.clone(),
-        None => newest(&store, shard).await?,
+        None => newest(&store, shard)
+            .await?
+            .with_context(|| format!("[backup_missing] no backup of shard {} lies there", shard.0))?,
     };
     // All of it is read and recomputed before any node is asked for anything.
     let (manifest, _, body) = store.read(&name).await?;
@@ -77,7 +78,8 @@ pub(super) async fn restore(client: &Client, what: &Restore, args: &AdminArgs) -
     found(client, &overview, node, head, Some(body), args).await
 }
 
-async fn newest(store: &Store, shard: ShardId) -> Result<String> {
+/// The name of a shard's newest backup that has a valid manifest.
+pub(super) async fn newest(store: &Store, shard: ShardId) -> Result<Option<String>> {
     let listed = store.list(Some(shard.0)).await?;
     let sound = |listed: &Listed| match &listed.manifest {
         Some(Err(why)) => {
@@ -86,13 +88,11 @@ async fn newest(store: &Store, shard: ShardId) -> Result<String> {
         }
         manifest => manifest.is_some(),
     };
-    let newest = listed.into_iter().rfind(sound);
-    let newest = newest.with_context(|| format!("[backup_missing] no backup of shard {} lies there", shard.0))?;
-    Ok(newest.name)
+    Ok(listed.into_iter().rfind(sound).map(|newest| newest.name))
 }
 
 /// Another cluster's cut puts auctions where nobody would look for them.
-fn fits(manifest: &Manifest, overview: &Overview, shard: ShardId) -> Result<()> {
+pub(super) fn fits(manifest: &Manifest, overview: &Overview, shard: ShardId) -> Result<()> {
     if manifest.shard != shard.0 {
         bail!(
             "[other_shard] it is a backup of shard {}, not of shard {}",
@@ -108,7 +108,7 @@ fn fits(manifest: &Manifest, overview: &Overview, shard: ShardId) -> Result<()> 
 }
 
 /// The node that is named, or the first that has the shard and answers, or any that answers and takes shards.
-fn chosen(overview: &Overview, shard: ShardId, named: Option<u64>) -> Result<NodeId> {
+pub(super) fn chosen(overview: &Overview, shard: ShardId, named: Option<u64>) -> Result<NodeId> {
     if let Some(node) = named {
         return Ok(NodeId(node));
     }
@@ -282,7 +282,7 @@ fn survivors(overview: &Overview, shard: ShardId, left: &[Left]) -> String {
     format!("shard {}\n{said}\n\n{table}", shard.0)
 }
 
-fn head(shard: ShardId, force: Option<&str>, args: &AdminArgs) -> pb::RefoundHead {
+pub(super) fn head(shard: ShardId, force: Option<&str>, args: &AdminArgs) -> pb::RefoundHead {
     pb::RefoundHead {
         shard: shard.0,
         who: args.who.clone(),
@@ -317,23 +317,35 @@ fn founding(sent: u64, of: u64, took: Duration) -> String {
     format!("the node recomputes and writes the shard: {seconds} s so far")
 }
 
-async fn found(
+/// Sends a restore or recovery request to `node`, with progress on stderr.
+pub(super) async fn send(
     client: &Client,
     overview: &Overview,
     node: NodeId,
     mut head: pb::RefoundHead,
     image: Option<Bytes>,
-    args: &AdminArgs,
-) -> Result<ExitCode> {
+) -> Result<pb::RefoundReply> {
     let address = grpc_of(overview, node)?;
     head.size = image.as_ref().map(|image| image.len() as u64);
-    let shard = ShardId(head.shard);
     let (of, sent) = (head.size.unwrap_or_default(), Arc::new(AtomicU64::new(0)));
     let reply = telling(
         |took| founding(sent.load(Ordering::Relaxed), of, took),
         client.refound(address, head, image, &sent),
     )
     .await?;
+    Ok(reply)
+}
+
+async fn found(
+    client: &Client,
+    overview: &Overview,
+    node: NodeId,
+    head: pb::RefoundHead,
+    image: Option<Bytes>,
+    args: &AdminArgs,
+) -> Result<ExitCode> {
+    let shard = ShardId(head.shard);
+    let reply = send(client, overview, node, head, image).await?;
     if !reply.refused.is_empty() {
         if args.json {
             refused(&reply.refused)?;

@@ -5,7 +5,7 @@ use super::args::{
 };
 use super::client::{Client, NotReached};
 use super::wire::{Overview, change_to};
-use super::{backup, json, refound, roll, tables};
+use super::{backup, json, refound, restore_all, roll, tables};
 use crate::cli::{complain, say};
 use anyhow::Result;
 use placement::{Change, NodeId, Override, Rules, ShardId, Wish, explain};
@@ -87,7 +87,10 @@ async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
             command: OpsCommand::List,
         } => asking.show(|o| tables::ops(o, wall_ms())).await,
         Command::RollingRestart(how) => roll::roll(&asking.client, how, args).await,
-        Command::Restore(what) => refound::restore(&asking.client, what, args).await,
+        Command::Restore(what) => match what.shard {
+            Some(shard) => refound::restore(&asking.client, ShardId(shard), what, args).await,
+            None => restore_all::run(&asking.client, what, args).await,
+        },
         Command::UnsafeRecover(what) => refound::recover(&asking.client, what, args).await,
         Command::Backup(what) => backup::take(&asking.client, what, args.json).await,
         Command::Completion { .. } => Ok(ExitCode::SUCCESS),

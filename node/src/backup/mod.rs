@@ -4,6 +4,7 @@
 //!   URL/shard-0003/000001763850123456-00000000000000004711/part-00000   8 MiB at most
 //!                                                          part-00001
 //!                                                          manifest.json    last: without it there is no backup
+//!   URL/cluster/000001763850123456.json                                      one for each `backup --all` (`cluster`)
 //! ```
 //!
 //! A backup is one shard's image (`raft_store::image`) at one applied index. Its name is the wall time and the index, so
@@ -16,11 +17,13 @@
 //! Deliberately absent: deleting (the store's own rules for age know that better), encryption (the store's, or the disk's).
 //! An image holds what is hidden from bidders, maxima and reserves: it is for operators only.
 
+mod cluster;
 mod manifest;
 mod store;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use cluster::{ClusterManifest, missing_shards, shard_ranges};
 pub(crate) use manifest::{Manifest, Part};
 pub(crate) use store::{Listed, Store};
 

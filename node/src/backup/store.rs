@@ -1,8 +1,8 @@
 //! Backups in one place: put, listed, read, proven.
 
 use super::manifest::{BYTES_MAX, FORMAT, sha256};
-use super::{BackupError, Manifest, Part};
-use crate::objects;
+use super::{BackupError, ClusterManifest, Manifest, Part, cluster};
+use crate::{config::SHARDS_MAX, objects};
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
 use object_store::path::Path;
@@ -16,6 +16,8 @@ const PART: usize = 8 << 20;
 /// Largest image that is read back.
 const IMAGE_MAX: u64 = 4 << 30;
 const MANIFEST: &str = "manifest.json";
+/// The directory of the cluster manifests.
+const CLUSTER: &str = "cluster";
 
 /// What lies in one folder of a backup.
 #[derive(Clone, Debug)]
@@ -100,6 +102,36 @@ impl Store {
         let path = folder.join(MANIFEST);
         self.store.put_opts(&path, PutPayload::from(bytes), only_new).await?;
         Ok((name, manifest))
+    }
+
+    /// Declares a backup of all shards, before the first of them is stored.
+    pub(crate) async fn begin_cluster_backup(&self, shards: u32, taken_ms: u64) -> Result<(), BackupError> {
+        let manifest = ClusterManifest {
+            format: cluster::FORMAT.into(),
+            shards,
+            taken_ms,
+        };
+        let bytes = serde_json::to_vec_pretty(&manifest).map_err(|error| BackupError::Damaged(error.to_string()))?;
+        let path = self.folder(&format!("{CLUSTER}/{taken_ms:018}.json"));
+        self.store.put_opts(&path, bytes.into(), PutMode::Create.into()).await?;
+        Ok(())
+    }
+
+    /// The manifest of the newest `backup --all` in this location.
+    pub(crate) async fn latest_cluster_backup(&self) -> Result<Option<ClusterManifest>, BackupError> {
+        let objects = self.store.list(Some(&self.folder(CLUSTER)));
+        let paths: Vec<Path> = objects.map_ok(|object| object.location).try_collect().await?;
+        let Some(path) = paths.into_iter().filter(|path| path.extension() == Some("json")).max() else {
+            return Ok(None);
+        };
+        let damaged = |what: String| BackupError::Damaged(format!("{path}: {what}"));
+        let bytes = self.bytes(&path, BYTES_MAX as u64).await?;
+        let manifest: ClusterManifest = serde_json::from_slice(&bytes).map_err(|error| damaged(error.to_string()))?;
+        let named_after_it = path.filename() == Some(format!("{:018}.json", manifest.taken_ms).as_str());
+        if manifest.format != cluster::FORMAT || !named_after_it || !(1..=SHARDS_MAX).contains(&manifest.shards) {
+            return Err(damaged(format!("not a valid {} manifest", cluster::FORMAT)));
+        }
+        Ok(Some(manifest))
     }
 
     /// What lies here, oldest first in each shard.

@@ -12,7 +12,7 @@ mod source;
 mod value;
 
 pub(crate) use keys::{Config, KEYS};
-pub(crate) use rules::{listed, operators};
+pub(crate) use rules::{SHARDS_MAX, listed, operators};
 pub(crate) use source::{Environment, Flags, Source, TomlFile};
 pub(crate) use value::{LogFormat, PaymentsProvider, node_line};
 

@@ -8,6 +8,9 @@ use super::{Config, Fault};
 use crate::objects;
 use std::collections::BTreeSet;
 
+/// The most auction shards that a cluster can have.
+pub(crate) const SHARDS_MAX: u32 = 4096;
+
 /// The accounts that a list names.
 pub(crate) fn operators(list: &str) -> Option<Vec<auction::Id>> {
     listed(list).map(auction::Id::parse).collect()
@@ -53,7 +56,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         keys: &["cluster.shards"],
-        holds: |c| (1..=4096).contains(&c.cluster_shards),
+        holds: |c| (1..=SHARDS_MAX).contains(&c.cluster_shards),
         what: "must be 1..=4096",
     },
     Rule {

@@ -1,11 +1,12 @@
 //! The operator's view: the map, who is alive, this node's replicas and streams; and in a demo the button that kills.
 
 use super::ShardPort;
+use super::leaders::ReplicaReports;
 use crate::admin::{Overview, change, json as admin_json, refused, wall_ms};
-use crate::grpc::{Peer, Peers};
+use crate::grpc::Peers;
 use async_trait::async_trait;
 use auction::Stamp;
-use futures_util::{future::join_all, stream::BoxStream};
+use futures_util::stream::BoxStream;
 use placement::{ClusterMap, NodeId, Refusal, ShardId, plan::MOVED_FOR_MS};
 use proto::cluster::v1::{Replica, StatusReply, Stream};
 use raft_store::{Ask, Host, SteerError};
@@ -99,8 +100,15 @@ impl AdminPort {
                 None => may_be_old = true,
             }
         }
-        let shards = map.placement.keys();
-        let leaders: BTreeMap<ShardId, NodeId> = shards.filter_map(|s| Some((*s, self.shards.leader(*s)?))).collect();
+        let shards = map.placement.keys().copied();
+        // A peer that asks for this node's own view waits only briefly, and wants the map rather than the leaders.
+        let reports = match own {
+            true => ReplicaReports::default(),
+            false => self.remote_reports(&map, shards.clone()).await,
+        };
+        let leaders = shards
+            .filter_map(|s| Some((s, self.leader_from(&reports, s)?)))
+            .collect();
         Overview {
             may_be_old,
             node: self.shards.me,
@@ -131,7 +139,8 @@ impl AdminPort {
         } = how;
         let map = self.map.borrow().clone();
         let not_now = |why: &str| SteerError::Refused(Refusal::NotNow(shard, why.into()));
-        let (leader, heir) = self.heir(&map, shard, to).map_err(SteerError::Refused)?;
+        let leader = self.leader(shard).await;
+        let (leader, heir) = self.heir(&map, shard, leader, to).map_err(SteerError::Refused)?;
         if to == Some(leader) {
             return Ok(leader);
         }
@@ -158,17 +167,25 @@ impl AdminPort {
         let handed = self.host.hand_over(shard, leader, to).await;
         handed.map_err(|why| not_now(&why))?;
         let patience = tokio::time::Instant::now() + LED_WAIT;
-        while self.shards.leader(shard).is_none_or(|now| now == leader) {
+        loop {
+            if let Some(successor) = self.leader(shard).await.filter(|now| *now != leader) {
+                return Ok(successor);
+            }
             if tokio::time::Instant::now() > patience {
                 return Err(not_now("it was handed over, and nobody is known to lead yet"));
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        Ok(self.shards.leader(shard).unwrap_or(leader))
     }
 
     /// Who leads a shard, and who would instead.
-    fn heir(&self, map: &ClusterMap, shard: ShardId, to: Option<NodeId>) -> Result<(NodeId, NodeId), Refusal> {
+    fn heir(
+        &self,
+        map: &ClusterMap,
+        shard: ShardId,
+        leader: Option<NodeId>,
+        to: Option<NodeId>,
+    ) -> Result<(NodeId, NodeId), Refusal> {
         if !map.placement.contains_key(&shard) {
             return Err(Refusal::UnknownShard(shard));
         }
@@ -180,7 +197,6 @@ impl AdminPort {
                 Refusal::UnknownNode(to)
             });
         }
-        let leader = self.shards.leader(shard);
         let leader = leader.ok_or_else(|| Refusal::NotNow(shard, "it has no leader that is known".into()))?;
         if to == Some(leader) {
             return Ok((leader, leader));
@@ -254,21 +270,22 @@ impl AdminPort {
         }
     }
 
-    fn shard(&self, shard: ShardId, map: &ClusterMap, own: Option<&Replica>) -> Value {
+    fn shard(&self, shard: ShardId, map: &ClusterMap, own: Option<&Replica>, reports: &ReplicaReports) -> Value {
         let replicas: Vec<u64> = map
             .placement
             .get(&shard)
             .map(|p| p.replicas.iter().map(|(n, _)| n.0).collect())
             .unwrap_or_default();
         let clock = self.shards.clock(shard);
+        let any = own.or(reports.get(shard));
         json!({
             "id": shard.0,
-            "leader": self.shards.leader(shard).map(|n| n.0),
-            "term": own.map(|r| r.term),
+            "leader": self.leader_from(reports, shard).map(|n| n.0),
+            "term": any.map(|r| r.term),
             "replicas": replicas,
-            "auctions_live": own.map_or(0, |r| r.auctions_live),
-            "now": own.and_then(|r| r.now).or_else(|| clock.map(|c| c.now.0)),
-            "held_total_ms": own.map(|r| r.held_total_ms),
+            "auctions_live": any.map_or(0, |r| r.auctions_live),
+            "now": any.and_then(|r| r.now).or_else(|| clock.map(|c| c.now.0)),
+            "held_total_ms": any.map(|r| r.held_total_ms),
             "role": own.map(|r| r.role.clone()),
             "applied": own.map(|r| r.applied),
             "behind": behind(&self.host, shard),
@@ -304,30 +321,22 @@ impl Admin for AdminPort {
                 })
             })
             .collect();
-        let shards: Vec<Value> = (0..=map.shards)
-            .map(|s| self.shard(ShardId(s), &map, replicas.get(&s).copied()))
-            .collect();
-        let others = map
-            .nodes
-            .keys()
-            .filter(|n| **n != self.shards.me && self.peers.alive(**n));
-        let others = others.filter_map(|n| self.peers.get(*n).ok());
         // A frozen peer must not freeze the page: what it has to say of its streams is left out.
-        let ask = |peer: Peer| async move { tokio::time::timeout(PEER_WAIT, peer.status()).await.ok()?.ok() };
-        let others = join_all(others.map(ask)).await;
-        let streams = others.iter().flatten().chain([&own]).flat_map(|status| {
+        let (others, reports) = tokio::join!(
+            self.peer_statuses(map.nodes.keys().copied(), PEER_WAIT),
+            self.remote_reports(&map, map.placement.keys().copied()),
+        );
+        let shards: Vec<Value> = (0..=map.shards)
+            .map(|s| self.shard(ShardId(s), &map, replicas.get(&s).copied(), &reports))
+            .collect();
+        let streams = others.iter().chain([&own]).flat_map(|status| {
             let node = status.node;
             let one =
                 move |s: &Stream| json!({"auction": s.auction, "node": node, "viewers": s.viewers, "origin": s.origin});
             status.streams.iter().map(one)
         });
         let streams: Vec<Value> = streams.collect();
-        let clocks: Vec<Value> = others
-            .iter()
-            .chain([&Some(own.clone())])
-            .flatten()
-            .filter_map(clock_json)
-            .collect();
+        let clocks: Vec<Value> = others.iter().chain([&own]).filter_map(clock_json).collect();
         json!({
             "me": own.node, "demo": self.demo, "epoch": map.epoch,
             "nodes": nodes, "shards": shards, "streams": streams,

@@ -12,7 +12,7 @@ use futures_util::stream::{BoxStream, StreamExt as _};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1 as pb;
 use raft_store::{ImageError, ReadError, RefoundError, Source, Weighed};
-use router::ports::{AdminFounding, AdminImage, AdminStep, Shards as _};
+use router::ports::{AdminFounding, AdminImage, AdminStep};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -101,17 +101,17 @@ impl AdminPort {
                 .await
                 .map_err(|why| refused("unavailable", why.message().to_owned(), false))?;
         }
-        let made = self.host.image(shard).await.map_err(|error| match error {
-            ImageError::Read(ReadError::NotHere | ReadError::NotLeader { .. }) => {
-                let leader = self.shards.leader(shard).filter(|node| *node != self.shards.me);
+        let (proven, body) = match self.host.image(shard).await {
+            Ok(image) => image,
+            Err(ImageError::Read(ReadError::NotHere | ReadError::NotLeader { .. })) => {
+                let leader = self.leader(shard).await.filter(|node| *node != self.shards.me);
                 let who = leader.map_or("nobody that is known".to_owned(), |node| format!("node {}", node.0));
                 let why = format!("this node doesn't lead shard {}: {who} does", shard.0);
-                refused("not_leader", why, false)
+                return Err(refused("not_leader", why, false));
             }
-            ImageError::Read(_) => refused("unavailable", error.to_string(), false),
-            ImageError::Unsound(_) => refused("image_unsound", error.to_string(), false),
-        });
-        let (proven, body) = made?;
+            Err(error @ ImageError::Read(_)) => return Err(refused("unavailable", error.to_string(), false)),
+            Err(error @ ImageError::Unsound(_)) => return Err(refused("image_unsound", error.to_string(), false)),
+        };
         let head = pb::ImageHead {
             shard: shard.0,
             index: proven.index,
@@ -141,7 +141,7 @@ impl AdminPort {
                 let mut told = admin_json::refused(&why);
                 if why.code == "not_leader" {
                     let map = self.map.borrow().clone();
-                    let leader = self.shards.leader(shard).and_then(|node| map.nodes.get(&node).cloned());
+                    let leader = self.leader(shard).await.and_then(|node| map.nodes.get(&node).cloned());
                     told["refused"]["leader"] = json!(leader.map(|node| json!({"node": node.id.0, "http": node.http})));
                 }
                 Err(told)

@@ -18,6 +18,7 @@ mod archivist;
 mod chats;
 mod copies;
 mod host;
+mod leaders;
 mod map;
 mod orphans;
 mod recordings;

@@ -95,8 +95,7 @@ async fn is_deleted(shards: ShardPort, map: Arc<ClusterMap>, auction: String) ->
         return false;
     };
     let shard = map.shard_of(auction.as_str());
-    let here = map.replica_on(shard, shards.me).map(|_| shards.me);
-    let Some(node) = here.or_else(|| shards.leader(shard)) else {
+    let Some(node) = shards.read_replica(&map, shard) else {
         return false;
     };
     let view = shards.read(node, shard, &auction, Freshness::AtLeast(0)).await;

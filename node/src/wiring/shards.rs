@@ -10,7 +10,7 @@ use auction::{
     people::{Person, Told, Wish},
 };
 use futures_util::stream::BoxStream;
-use placement::{NodeId, ShardId};
+use placement::{ClusterMap, NodeId, ShardId};
 use router::ports::{ClockEstimate, Freshness, PortError, Shards};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -28,6 +28,17 @@ pub(crate) struct ShardPort {
     pub(crate) clocks: Arc<Clocks>,
     /// Who leads, by this node's replicas.
     pub(crate) roles: Roles,
+}
+
+impl ShardPort {
+    /// A node that can serve a read that need not be linearizable: this one, the leader, or any live replica.
+    pub(super) fn read_replica(&self, map: &ClusterMap, shard: ShardId) -> Option<NodeId> {
+        let mut holders = map.replicas_of(shard).iter().map(|(node, _)| *node);
+        let local = map.replica_on(shard, self.me).map(|_| self.me);
+        local
+            .or_else(|| self.leader(shard))
+            .or_else(|| holders.find(|node| self.peers.alive(*node)))
+    }
 }
 
 #[async_trait]

@@ -194,16 +194,7 @@ impl StreamPort {
     async fn origin_until_broken(&self, auction: &AuctionId) -> bool {
         let map = self.map.borrow().clone();
         let shard = placement::shard_of(auction.as_str(), map.shards);
-        let replicas = map
-            .placement
-            .get(&shard)
-            .map(|p| p.replicas.clone())
-            .unwrap_or_default();
-        let here = replicas
-            .iter()
-            .map(|(node, _)| *node)
-            .find(|node| *node == self.shards.me);
-        let Some(node) = here.or_else(|| self.shards.leader(shard)) else {
+        let Some(node) = self.shards.read_replica(&map, shard) else {
             return false;
         };
         let Ok(mut feed) = self.shards.follow(node, shard, auction, None).await else {

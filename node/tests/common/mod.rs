@@ -484,3 +484,26 @@ pub(crate) async fn json_until(
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
+
+/// Runs `rushroom admin` through `node`, and returns its exit code, stdout and stderr.
+pub(crate) fn run_admin(node: &Node, args: &[&str]) -> (i32, String, String) {
+    let output = Command::new(env!("CARGO_BIN_EXE_rushroom"))
+        .args(["admin", "--node", &node.grpc, "--who", "olga"])
+        .args(args)
+        .output()
+        .unwrap();
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    (
+        output.status.code().unwrap(),
+        text(&output.stdout),
+        text(&output.stderr),
+    )
+}
+
+/// The `--json` output of an admin command that must succeed.
+#[track_caller]
+pub(crate) fn admin_json(node: &Node, args: &[&str]) -> serde_json::Value {
+    let (code, stdout, stderr) = run_admin(node, &[&["--json"], args].concat());
+    assert_eq!(code, 0, "{args:?} through node {}: {stderr}{stdout}", node.id);
+    serde_json::from_str(&stdout).unwrap()
+}

@@ -86,6 +86,8 @@ async fn stop_seat(inner: &Arc<Inner>, seat: &Seat) {
     let group = &seat.group;
     inner.seats.write().remove(&group.shard);
     inner.seats_version.fetch_add(1, Ordering::Release);
+    // Watchers of the leaderships must forget this replica, or they would keep reporting the last leader that it saw.
+    inner.ground.led.send_modify(|changes| *changes += 1);
     inner.service.remove(group.shard.0);
     if let Some(proposer) = &seat.proposer {
         proposer.shutdown().await;
