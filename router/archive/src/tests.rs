@@ -219,9 +219,10 @@ async fn cassandra_keeps_an_archive_also_with_one_of_three_nodes_dead() {
     );
     let (hosts, ca) = (cassandra.says("CQL"), cassandra.says("CQL_CA"));
     let open = |keyspace: &str| Archive::cql(&format!("cql://{hosts}/{keyspace}?ca={ca}")).unwrap();
+    let node = hosts.split(',').next().unwrap();
+    create_tables(node, &open("whole")).await;
     check(&open("whole")).await;
     strangers_are_not_spoken_to(hosts, dir.path()).await;
-    let node = hosts.split(',').next().unwrap();
     crate::cql::schema::tests::check(node).await;
     empty_days_are_forgotten(node, &open("whole")).await;
     lists_are_read_again_once_they_have_changed(node, &open("whole"), &open("whole")).await;
@@ -241,6 +242,21 @@ async fn cassandra_keeps_an_archive_also_with_one_of_three_nodes_dead() {
     assert_eq!(&*soon(until, newest).await[0].auction, "late");
     let events = soon(until, async || hurt.events("late", 0, 9).await).await;
     assert_eq!(events.len(), 3);
+}
+
+/// Waits until every Cassandra node has the archive's tables.
+///
+/// After a schema change, the driver waits only for the nodes that it is connected to. A node that has just started may miss
+/// the connection timeout, and a quorum read then fails there with `INCOMPATIBLE_SCHEMA`. In production the caller retries.
+async fn create_tables(node: &str, archive: &Archive) {
+    soon(Instant::now() + Duration::from_secs(120), async || {
+        archive.card("none").await
+    })
+    .await;
+    let session = SessionBuilder::new()
+        .known_node(node)
+        .connection_timeout(Duration::from_secs(60));
+    session.build().await.unwrap().await_schema_agreement().await.unwrap();
 }
 
 /// These nodes would answer without TLS, too.
