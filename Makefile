@@ -7,16 +7,16 @@ TARGET = $(shell $(CARGO) metadata --no-deps --format-version 1 | sed 's/.*"targ
 # A target that others need takes ARGS only when it was asked for by name.
 own = $(if $(filter $@,$(MAKECMDGOALS)),$(ARGS))
 
-.PHONY: help demo demo-full test test-full web dev-build build fix lint api alerts bench bench-peers bench-media bench-sides bench-archive chaos roll sim fuzz FORCE
+.PHONY: help demo demo-full test test-full web demo-build build fix lint api alerts bench bench-peers bench-media bench-sides bench-archive chaos roll sim fuzz FORCE
 
 help: ## this list (ARGS: only the lines with that word)
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | grep -iF -- "$(own)"
 
-demo: dev-build ## a local cluster of three nodes in two regions, with live auctions and bots
-	$(TARGET)/debug/rushroom demo $(ARGS)
+demo: demo-build ## a local cluster of three nodes in two regions, with live auctions and bots
+	$(TARGET)/demo/rushroom demo $(ARGS)
 
-demo-full: dev-build ## the same with Redis, Cassandra, an S3 server and an OIDC provider (installs what is missing)
-	.ci/full out/services $(TARGET)/debug/rushroom demo $(ARGS)
+demo-full: demo-build ## the same with Redis, Cassandra, an S3 server and an OIDC provider (installs what is missing)
+	.ci/full out/services $(TARGET)/demo/rushroom demo $(ARGS)
 
 test: ## the default suite: web, lint, unit, compat, e2e, sim, smoke (ARGS: the stages to run)
 	.ci/stages $(ARGS)
@@ -34,8 +34,8 @@ router/web/dist/favicon.svg: $(shell find router/web/src router/web/public route
 
 FORCE:
 
-dev-build: ## rushroom alone, in the profile that compiles fastest
-	$(CARGO) build --locked -p node $(own)
+demo-build: ## rushroom alone, in the profile that compiles fastest
+	$(CARGO) build --profile demo --locked -p node $(own)
 
 build: ## the two binaries, optimised
 	$(CARGO) build --release --locked -p node -p chaos $(own)
