@@ -52,6 +52,7 @@ async fn what_opens_anything_is_told_nowhere() {
     let mut environment = s3.environment();
     environment.push(("RUSHROOM_CLUSTER_SECRETS_OLD", SECRET_OLD));
     let cluster = Cluster::start_with(&settings(&oidc, &s3, &redis, &push), &environment).await;
+    cluster.wait_for_preferred_leaders().await;
     let nodes: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
     let basic = STANDARD.encode(format!("{}:{}", oidc.client(), oidc.secret()));
     let mut secrets: Secrets = vec![

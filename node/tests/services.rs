@@ -37,6 +37,7 @@ async fn whatever_hangs_or_dies_beside_an_auction_it_goes_on() {
         cassandra.says("CQL"),
     );
     let cluster = Cluster::start_with(&settings, &s3.environment()).await;
+    cluster.wait_for_preferred_leaders().await;
     let (seller, bidders) = people(&cluster.api(0), 1).await;
     let selling = cluster.api(0).with_token(&seller.token);
     selling.create(&auction("lot", 600_000)).await.unwrap();

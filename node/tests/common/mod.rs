@@ -107,6 +107,21 @@ impl Cluster {
         cluster
     }
 
+    /// Waits until each auction shard is led by its preferred leader. A node that started late gets its leaderships by a
+    /// transfer some seconds later, and nodes are briefly not ready during a transfer.
+    pub(crate) async fn wait_for_preferred_leaders(&self) {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let status = admin_json(&self.nodes[0], &["status"]);
+            let shards = &status["shards"].as_array().unwrap()[1..];
+            if shards.iter().all(|shard| shard["leader"] == shard["replicas"][0]) {
+                return;
+            }
+            assert!(Instant::now() < deadline, "not the preferred leaders: {shards:?}");
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    }
+
     /// Three nodes' settings; nothing runs yet.
     fn founded(more: &str, segment_bytes: u64) -> Cluster {
         let dir = tempfile::tempdir().unwrap();
