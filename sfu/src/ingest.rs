@@ -22,7 +22,7 @@ use crate::metrics::{self, Way};
 use crate::publisher::{Negotiation, Publisher};
 use crate::ration::Rationed;
 use crate::record::tap::{self, Subject};
-use crate::reports::{self, Reports};
+use crate::reports::{self, LastPacket, Reports};
 use crate::sdp::{Format, Offer};
 use crate::stage::{Live, Publishing, Source, Stage, Track};
 use crate::{Answer, MediaError, StreamEvent};
@@ -39,7 +39,7 @@ use rtc::shared::marshal::Marshal;
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use webrtc::media_stream::track_remote::{TrackRemote, TrackRemoteEvent};
@@ -54,6 +54,8 @@ const NACK_EVERY: Duration = Duration::from_millis(20);
 const NACKS_MAX: u16 = 10;
 /// Between two looks at the round trip to a publisher.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// Time without STUN after which ICE reports `Disconnected`. `publisher_grace` starts after it.
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Asks the seller for keyframes; the gate is the track's.
 struct PublisherSource {
@@ -77,6 +79,7 @@ struct Publication {
     epoch: u32,
     formats: Vec<Format>,
     uplink: Arc<Uplink>,
+    last_packet: LastPacket,
     live: Mutex<Option<Arc<Live>>>,
     asks: mpsc::Sender<u8>,
     /// Whom to ask for a keyframe of a track.
@@ -296,7 +299,10 @@ impl Publication {
     }
 }
 
-/// Watches over a publisher until it is gone.
+/// Runs until the publisher closes its session or times out.
+///
+/// The ICE agent counts only STUN as liveness, but ffmpeg sends little or none after the handshake. Authenticated RTP and
+/// RTCP therefore postpone the deadline.
 async fn supervise(
     publication: Arc<Publication>,
     connection: Arc<dyn PeerConnection>,
@@ -304,18 +310,23 @@ async fn supervise(
     mut asks: mpsc::Receiver<u8>,
     (grace, handshake): (Duration, Duration),
 ) {
-    let mut deadline = Some(tokio::time::Instant::now() + handshake);
+    let mut deadline = Some(Instant::now() + handshake);
     let mut look = tokio::time::interval(LOOK_EVERY);
     let reason = loop {
         let expired = async {
             match deadline {
-                Some(at) => tokio::time::sleep_until(at).await,
+                Some(at) => tokio::time::sleep_until(at.into()).await,
                 None => std::future::pending().await,
             }
         };
         tokio::select! {
             () = publication.stop.cancelled() => break "session deleted or superseded",
-            () = expired => break "handshake or reconnect timeout",
+            () = expired => {
+                deadline = publication.last_packet.lock().map(|at| at + DISCONNECT_TIMEOUT + grace);
+                if deadline.is_none_or(|at| at <= Instant::now()) {
+                    break "handshake or reconnect timeout";
+                }
+            }
             _ = look.tick() => {
                 if let Some(took) = reports::round_trip(&connection).await {
                     publication.uplink.round_trip(took);
@@ -329,10 +340,9 @@ async fn supervise(
                     RTCPeerConnectionState::Connected => deadline = None,
                     RTCPeerConnectionState::Failed => break "connection failed",
                     RTCPeerConnectionState::Closed => break "connection closed",
-                    RTCPeerConnectionState::Disconnected => {
-                        deadline = Some(tokio::time::Instant::now() + grace);
-                    }
-                    _ => {}
+                    RTCPeerConnectionState::Disconnected => deadline = Some(Instant::now() + grace),
+                    // An ICE restart has this long to connect.
+                    _ => deadline = deadline.or(Some(Instant::now() + DISCONNECT_TIMEOUT + grace * 2)),
                 }
             }
             Some(track) = asks.recv() => {
@@ -369,9 +379,10 @@ async fn build(
         .with_interval(NACK_EVERY)
         .with_max_nacks_per_packet(NACKS_MAX)
         .build();
+    let last_packet = handler.publication.last_packet.clone();
     let registry = Registry::new()
         .with(Slot::NackGenerator, nack)
-        .with(reports::SLOT, Reports::new(uplink.clone()));
+        .with(reports::SLOT, Reports::new(uplink.clone(), last_packet));
     let registry = configure_rtcp_reports(registry);
     let registry = configure_twcc_receiver_only(registry, &mut engine).map_err(unavailable)?;
     let settings = SettingEngineBuilder::new()
@@ -379,8 +390,9 @@ async fn build(
         .with_multicast_dns_mode(rtc::ice::mdns::MulticastDnsMode::Disabled)
         .with_include_loopback_candidate(true)
         .with_ice_timeouts(
-            Some(Duration::from_secs(2)),
-            Some(options.publisher_grace * 2),
+            Some(DISCONNECT_TIMEOUT),
+            // Zero disables `Failed`, which would drop the candidate pair while media flows. `supervise` has the timeouts.
+            Some(Duration::ZERO),
             Some(Duration::from_secs(1)),
         )
         .build();
@@ -431,6 +443,7 @@ pub(crate) async fn publish(
         epoch: media.epoch.fetch_add(1, Ordering::Relaxed),
         formats: accept::formats(&parsed),
         uplink: Uplink::new(media.clock, offer),
+        last_packet: LastPacket::default(),
         live: Mutex::new(None),
         asks,
         remotes: Mutex::default(),

@@ -57,7 +57,7 @@ pub struct Options {
     pub viewer_silence: Duration,
     /// A handshake that takes longer than this is given up.
     pub handshake_max: Duration,
-    /// The stream is down when its publisher's ICE has been lost for this long.
+    /// The stream goes down when its publisher has sent no STUN, RTP or RTCP for 2 s plus this long.
     pub publisher_grace: Duration,
     /// How long a relay's subscription lives without renewal.
     pub lease: Duration,

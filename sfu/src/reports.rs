@@ -3,6 +3,7 @@
 //! It sits nearest to the wire, before anything could hold a report up: when it came is half of what it says.
 
 use crate::capture::Uplink;
+use parking_lot::Mutex;
 use rtc::interceptor::{Interceptor, Packet, Slot, StreamInfo, TaggedPacket};
 use rtc::rtcp::sender_report::SenderReport;
 use rtc::sansio::Protocol;
@@ -26,17 +27,22 @@ pub(crate) async fn round_trip(connection: &Arc<dyn PeerConnection>) -> Option<D
     Duration::try_from_secs_f64(took).ok()
 }
 
+/// Arrival time of the publisher's latest RTP or RTCP packet. Interceptors see only packets that SRTP has authenticated.
+pub(crate) type LastPacket = Arc<Mutex<Option<Instant>>>;
+
 /// The listener, as a link of the seller's chain.
 pub(crate) struct Reports {
     uplink: Arc<Uplink>,
+    last_packet: LastPacket,
     inward: VecDeque<TaggedPacket>,
     outward: VecDeque<TaggedPacket>,
 }
 
 impl Reports {
-    pub(crate) fn new(uplink: Arc<Uplink>) -> Reports {
+    pub(crate) fn new(uplink: Arc<Uplink>, last_packet: LastPacket) -> Reports {
         Reports {
             uplink,
+            last_packet,
             inward: VecDeque::new(),
             outward: VecDeque::new(),
         }
@@ -51,6 +57,7 @@ impl Protocol<TaggedPacket, TaggedPacket, ()> for Reports {
     type Time = Instant;
 
     fn handle_read(&mut self, message: TaggedPacket) -> Result<(), Error> {
+        *self.last_packet.lock() = Some(message.now);
         if let Packet::Rtcp(packets) = &message.message.packet {
             for report in packets
                 .iter()

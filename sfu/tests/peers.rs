@@ -13,6 +13,7 @@ use crate::support::{PATIENCE, is_media, more_frames, nodes, until};
 use bytes::Bytes;
 use client::media::CLIP;
 use client::media::ivf::Clip;
+use sfu::StreamEvent;
 use std::collections::HashSet;
 use std::io::ErrorKind;
 use std::net::UdpSocket;
@@ -31,6 +32,7 @@ struct Other {
     socket: UdpSocket,
     mid: Mid,
     loses: Box<dyn FnMut(&[u8]) -> bool + Send>,
+    sends_stun: bool,
 }
 
 impl Other {
@@ -49,6 +51,7 @@ impl Other {
             socket,
             mid,
             loses,
+            sends_stun: true,
         };
         (other, offer.to_sdp_string(), pending)
     }
@@ -79,6 +82,8 @@ impl Other {
         loop {
             let due = match self.rtc.poll_output().unwrap() {
                 Output::Event(event) => return Some(event),
+                // RFC 7983: the first byte of a STUN message is 0 to 3.
+                Output::Transmit(packet) if !self.sends_stun && packet.contents[0] < 4 => continue,
                 Output::Transmit(packet) => {
                     self.socket.send_to(&packet.contents, packet.destination).unwrap();
                     continue;
@@ -232,5 +237,59 @@ async fn a_publisher_that_moves_keeps_its_stream() {
     stop.store(true, Ordering::Relaxed);
     publishing.await.unwrap();
     viewer.stop().await;
+    nodes[0].stop().await;
+}
+
+/// ffmpeg sends little or no STUN after its handshake.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_publisher_without_stun_stays_up_until_its_media_stops() {
+    let mut nodes = nodes(&["east"]).await;
+    let (mut other, offer, pending) = Other::offer(Direction::SendOnly);
+    let answer = nodes[0].media.publish("lamp", &offer).await.unwrap();
+    other.accept(pending, &answer.sdp);
+    let [stop, mute_stun, got_rtcp] = [(); 3].map(|()| Arc::new(AtomicBool::new(false)));
+    let (stopped, muted, rtcp) = (stop.clone(), mute_stun.clone(), got_rtcp.clone());
+    other.loses = Box::new(move |bytes| {
+        rtcp.fetch_or((128..192).contains(&bytes[0]), Ordering::Relaxed);
+        false
+    });
+    let mute = move |_, other: &mut Other| other.sends_stun = !muted.load(Ordering::Relaxed);
+    let publishing = tokio::task::spawn_blocking(move || publish(other, &stopped, mute));
+    let (auction, stream) = ("lamp".into(), nodes[0].up().await);
+    let viewer = nodes[0].view("lamp", 1);
+    more_frames(&viewer, 1).await;
+
+    mute_stun.store(true, Ordering::Relaxed);
+    // Five seconds of video, twice the timeout of a silent publisher.
+    more_frames(&viewer, 100).await;
+    got_rtcp.store(false, Ordering::Relaxed);
+    until(&viewer, "RTCP feedback", |_| got_rtcp.load(Ordering::Relaxed)).await;
+    assert!(nodes[0].events.try_recv().is_err(), "the stream stays up");
+
+    stop.store(true, Ordering::Relaxed);
+    publishing.await.unwrap();
+    assert_eq!(nodes[0].event().await, StreamEvent::Down { auction, stream });
+    viewer.stop().await;
+    nodes[0].stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_ice_restart_that_never_connects_ends_the_stream() {
+    let mut nodes = nodes(&["east"]).await;
+    let (mut other, offer, pending) = Other::offer(Direction::SendOnly);
+    let answer = nodes[0].media.publish("lamp", &offer).await.unwrap();
+    other.accept(pending, &answer.sdp);
+    let stop = Arc::new(AtomicBool::new(false));
+    let stopped = stop.clone();
+    let publishing = tokio::task::spawn_blocking(move || publish(other, &stopped, |_, _| {}));
+    let (auction, stream) = ("lamp".into(), nodes[0].up().await);
+
+    // The publisher does not know these credentials, so no connectivity check succeeds.
+    let restart = "a=ice-ufrag:lost\r\na=ice-pwd:0123456789abcdef012345";
+    let restarted = nodes[0].media.patch(&answer.session, restart).await;
+    assert!(restarted.unwrap().is_some(), "the node restarts ICE");
+    assert_eq!(nodes[0].event().await, StreamEvent::Down { auction, stream });
+    stop.store(true, Ordering::Relaxed);
+    publishing.await.unwrap();
     nodes[0].stop().await;
 }
