@@ -21,7 +21,7 @@ mod own;
 mod stream_key;
 
 use crate::{
-    bounded::make_room,
+    bounded::{CacheCapacity, make_room},
     options::{Options, Secret},
 };
 use arc_swap::ArcSwap;
@@ -38,8 +38,6 @@ use std::time::{SystemTime, UNIX_EPOCH};
 const AUDIENCE: &str = "rushroom";
 /// A token's header and claims are a few hundred bytes; nothing longer is looked at.
 const TOKEN_MAX: usize = 2_048;
-/// Good tokens that are remembered, some 10 MB.
-const KNOWN_MAX: usize = 20_000;
 
 /// A person, as a token proves them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -171,6 +169,7 @@ pub struct Tokens {
     /// Replaced as a whole: what a key has proven goes with it.
     ring: ArcSwap<Ring>,
     ttl_ms: u64,
+    cache_capacity: usize,
     denied: denied::Denied,
 }
 
@@ -189,6 +188,7 @@ impl Tokens {
         Tokens {
             ring: ArcSwap::from_pointee(Ring::of(&options.secrets())),
             ttl_ms: options.token_ttl_ms,
+            cache_capacity: CacheCapacity::of(options.cache_bytes).tokens,
             denied: denied::Denied::default(),
         }
     }
@@ -283,7 +283,7 @@ impl Tokens {
             _ => return Err(Refused::StreamKey),
         };
         let mut known = ring.known.lock();
-        make_room(&mut known, KNOWN_MAX, |user| user.expires_at_ms > wall_ms());
+        make_room(&mut known, self.cache_capacity, |user| user.expires_at_ms > wall_ms());
         known.insert(token.into(), user.clone());
         Ok(user)
     }

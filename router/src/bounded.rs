@@ -2,6 +2,26 @@
 
 use std::{collections::HashMap, hash::Hash};
 
+/// The capacity of each edge cache in entries.
+pub(crate) struct CacheCapacity {
+    pub(crate) tokens: usize,
+    pub(crate) ties: usize,
+    pub(crate) names: usize,
+    pub(crate) summaries: usize,
+}
+
+impl CacheCapacity {
+    /// Divides `bytes` among the caches, by the typical size of an entry in each.
+    pub(crate) fn of(bytes: usize) -> CacheCapacity {
+        CacheCapacity {
+            tokens: bytes / 2 / 800,
+            ties: bytes / 4 / 128,
+            names: bytes / 8 / 200,
+            summaries: bytes / 8 / 4_096,
+        }
+    }
+}
+
 /// Makes room for one more where there are `max`: what `lasts` no longer goes first.
 pub(crate) fn make_room<K: Hash + Eq, V>(known: &mut HashMap<K, V>, max: usize, lasts: impl Fn(&V) -> bool) {
     if known.len() < max {

@@ -14,6 +14,7 @@
 //!
 //! Deliberately absent: the Raft log (chat is not money; its rules are in there), how a word is recognised (`words`).
 
+mod evict;
 mod kept;
 
 use crate::commons::Commons;
@@ -26,7 +27,7 @@ use parking_lot::Mutex;
 use std::{
     collections::{HashMap, VecDeque},
     sync::Arc,
-    time::Instant,
+    time::{Duration, Instant},
 };
 use tokio::sync::broadcast;
 use tokio_stream::wrappers::BroadcastStream;
@@ -281,6 +282,8 @@ struct Open {
     felt: Felt,
     watched: Tally,
     lines: broadcast::Sender<ChatLine>,
+    /// Since when it has had no subscriber, from `Hall::started`. While it is set, `lines` has a buffer of one.
+    idle_since: Option<Duration>,
 }
 
 /// All desks of the auctions that this node's replicas lead, with their followers. Cheap to clone.
@@ -374,6 +377,9 @@ impl Hall {
         let Some(desk) = self.desk(&mut open, auction, epoch) else {
             return stream::empty().boxed();
         };
+        if desk.idle_since.take().is_some() {
+            desk.lines = broadcast::channel(self.limits.follower_lag).0;
+        }
         // Both under the lock: no line can fall between history and what follows.
         let history = desk.desk.after(after);
         let next = BroadcastStream::new(desk.lines.subscribe());
@@ -420,7 +426,8 @@ impl Hall {
             desk: Desk::new(epoch, limits),
             felt: Felt::default(),
             watched: Tally::default(),
-            lines: broadcast::channel(limits.follower_lag).0,
+            lines: broadcast::channel(1).0,
+            idle_since: Some(self.started.elapsed()),
         }))
     }
 }

@@ -11,7 +11,7 @@ use placement::NodeId;
 use std::collections::HashMap;
 
 /// Bytes of a sketch: estimates are wrong by some 3 %, and exact of a few people.
-const SKETCH: usize = 1_024;
+pub(crate) const SKETCH: usize = 1_024;
 
 /// What an edge says of those who watch an auction there.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

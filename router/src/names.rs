@@ -1,7 +1,11 @@
 //! What people with accounts are called, as this edge has heard it lately. Ids tell nobody anything, and names may change, so they are
 //! asked of the accounts' shards, once in a while each.
 
-use crate::{bounded::make_room, edge::State, problem::Problem};
+use crate::{
+    bounded::{CacheCapacity, make_room},
+    edge::State,
+    problem::Problem,
+};
 use auction::{Id, people::Wish};
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
@@ -14,8 +18,6 @@ use std::{
 
 /// How long a name is believed.
 const FRESH: Duration = Duration::from_secs(300);
-/// Names that are remembered.
-const KNOWN_MAX: usize = 20_000;
 /// Shards that are asked at a time.
 const LOOKS: usize = 8;
 
@@ -36,9 +38,9 @@ impl Names {
         Some(known.name.clone())
     }
 
-    fn learn(&self, id: &Id, name: Option<String>) {
+    fn learn(&self, id: &Id, name: Option<String>, capacity: usize) {
         let mut names = self.0.lock();
-        make_room(&mut names, KNOWN_MAX, |known| known.at.elapsed() < FRESH);
+        make_room(&mut names, capacity, |known| known.at.elapsed() < FRESH);
         let at = Instant::now();
         names.insert(id.clone(), Known { name, at });
     }
@@ -65,7 +67,7 @@ impl State {
             Err(Problem { code: "no_account", .. }) => None,
             Err(problem) => return Err(problem),
         };
-        self.names.learn(id, name.clone());
+        self.renamed(id, name.clone());
         Ok(name)
     }
 
@@ -82,6 +84,7 @@ impl State {
 
     /// Somebody is called this from now on; `None`: their account is gone. Other edges hear of it within five minutes.
     pub(crate) fn renamed(&self, id: &Id, name: Option<String>) {
-        self.names.learn(id, name);
+        let capacity = CacheCapacity::of(self.options.cache_bytes).names;
+        self.names.learn(id, name, capacity);
     }
 }

@@ -149,6 +149,8 @@ pub struct Options {
     /// WebSocket: after a drain began, sockets are closed spread over this time, ms.
     pub drain_ms: u64,
 
+    /// Memory for the caches of verified tokens, account ties, names and summaries of finished auctions.
+    pub cache_bytes: usize,
     /// Rooms at this edge.
     pub rooms_max: usize,
     /// Events that a room keeps for resumes.
@@ -244,6 +246,7 @@ impl Default for Options {
             silence_ms: 50_000,
             send_ms: 10_000,
             drain_ms: 2_000,
+            cache_bytes: 32 << 20,
             rooms_max: 10_000,
             room_ring: 1_024,
             recent_max: 50,

@@ -7,7 +7,12 @@
 //! It is beside the bid: nobody waits for it, and a bid that finds the queue full is as good as any. Each edge says a tie once, as far as it
 //! remembers; the account doesn't mind to hear it again. What can't be said in `TRIES` goes is forgotten here, so that the next bid says it.
 
-use crate::{bounded::make_room, edge::State, metrics, names::is_member};
+use crate::{
+    bounded::{CacheCapacity, make_room},
+    edge::State,
+    metrics,
+    names::is_member,
+};
 use auction::{
     AuctionId, Id,
     people::{Ties, Wish},
@@ -22,8 +27,6 @@ use tokio::sync::mpsc;
 
 /// Ties that wait to be said.
 const WAITING_MAX: usize = 4_096;
-/// Ties that are remembered as said.
-const SAID_MAX: usize = 100_000;
 /// How often one is tried.
 const TRIES: u32 = 5;
 
@@ -48,7 +51,7 @@ impl State {
             if known.get(&key).is_some_and(|said| said.any(tie)) {
                 return;
             }
-            make_room(&mut known, SAID_MAX, |_| false);
+            make_room(&mut known, CacheCapacity::of(self.options.cache_bytes).ties, |_| false);
             let said = known.get(&key).map_or(0, |said| said.0);
             known.insert(key.clone(), Ties(said | tie.0));
         }

@@ -87,17 +87,19 @@ pub(crate) struct Cql {
     tls: Option<Arc<ClientConfig>>,
     /// What was read a moment ago.
     shelf: Arc<Shelf>,
+    cache_bytes: usize,
     ready: tokio::sync::Mutex<(Option<Arc<Ready>>, Option<(Instant, Failed)>)>,
 }
 
 impl Cql {
-    pub(crate) fn new(url: &str) -> Result<Cql, Failed> {
+    pub(crate) fn new(url: &str, cache_bytes: usize) -> Result<Cql, Failed> {
         const SHAPE: &str = "an address is cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?OPTION[&OPTION]], an option replicas=N or ca=FILE";
         let to = parse(url).ok_or_else(|| Failed(SHAPE.into()))?;
         Ok(Cql {
             tls: to.ca.as_deref().map(address::tls).transpose()?,
             to,
-            shelf: Arc::default(),
+            shelf: Arc::new(Shelf::new(cache_bytes)),
+            cache_bytes,
             ready: tokio::sync::Mutex::default(),
         })
     }
@@ -113,7 +115,7 @@ impl Cql {
         {
             return Err(why.clone());
         }
-        match Ready::open(&self.to, self.tls.clone()).await {
+        match Ready::open(&self.to, self.tls.clone(), self.cache_bytes).await {
             Ok(ready) => {
                 let ready = Arc::new(ready);
                 held.0 = Some(ready.clone());
@@ -128,7 +130,7 @@ impl Cql {
 }
 
 impl Ready {
-    async fn open(to: &Where, tls: Option<Arc<ClientConfig>>) -> Result<Ready, Failed> {
+    async fn open(to: &Where, tls: Option<Arc<ClientConfig>>, cache_bytes: usize) -> Result<Ready, Failed> {
         // A node that died a moment ago is still asked by the others: then another of them is asked, too.
         let elsewhere = SimpleSpeculativeExecutionPolicy {
             max_retry_count: 2,
@@ -176,7 +178,7 @@ impl Ready {
             put_news: prepare("INSERT INTO news (part, writer, written, lists) VALUES (0, ?, ?, ?) USING TIMESTAMP ?").await?,
             all_news: prepare("SELECT writer, written, lists FROM news WHERE part = 0").await?,
             news: Mutex::new(News::new(rand::random())),
-            known: Spans::default(),
+            known: Spans::new(cache_bytes),
             session,
         })
     }

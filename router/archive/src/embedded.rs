@@ -29,8 +29,6 @@ const AGAIN: Duration = Duration::from_secs(1);
 const WAIT: Duration = Duration::from_millis(100);
 /// In its folder.
 const FILE: &str = "archive.redb";
-/// Of the file that is kept in memory, bytes.
-const CACHE: usize = 32 << 20;
 
 /// A row's place in a list: its name, time (turned round: the newest first) and id.
 type Key = (&'static str, u64, &'static str);
@@ -50,6 +48,7 @@ const OFFSETS: TableDefinition<'_, u32, (u64, u64, u64)> = TableDefinition::new(
 
 struct Inner {
     dir: PathBuf,
+    cache_bytes: usize,
     /// Or why it isn't open.
     db: RwLock<Result<Database, String>>,
     /// When it may be opened again.
@@ -61,8 +60,8 @@ struct Inner {
 pub(crate) struct Embedded(Arc<Inner>);
 
 impl Embedded {
-    pub(crate) fn open(dir: &Path, renewals: Arc<watch::Sender<u64>>) -> Result<Embedded, Failed> {
-        let db = match open(dir, false) {
+    pub(crate) fn open(dir: &Path, cache_bytes: usize, renewals: Arc<watch::Sender<u64>>) -> Result<Embedded, Failed> {
+        let db = match open(dir, cache_bytes, false) {
             Ok(db) => Ok(db),
             // By another process: then this folder isn't ours.
             Err(why @ redb::Error::DatabaseAlreadyOpen) => return Err(failed(why)),
@@ -73,6 +72,7 @@ impl Embedded {
         };
         Ok(Embedded(Arc::new(Inner {
             dir: dir.to_owned(),
+            cache_bytes,
             db: RwLock::new(db),
             next: Mutex::new(Instant::now()),
             renewals,
@@ -99,19 +99,19 @@ impl Embedded {
 }
 
 /// `at_length`: even if the file has to be read from end to end first.
-fn open(dir: &Path, at_length: bool) -> Result<Database, redb::Error> {
+fn open(dir: &Path, cache_bytes: usize, at_length: bool) -> Result<Database, redb::Error> {
     // Over a damaged file redb may panic.
-    let opened = catch_unwind(|| open_tables(dir, at_length));
+    let opened = catch_unwind(|| open_tables(dir, cache_bytes, at_length));
     opened.unwrap_or_else(|_| Err(redb::Error::Corrupted("its tables can't be read".into())))
 }
 
-fn open_tables(dir: &Path, at_length: bool) -> Result<Database, redb::Error> {
+fn open_tables(dir: &Path, cache_bytes: usize, at_length: bool) -> Result<Database, redb::Error> {
     std::fs::create_dir_all(dir)?;
     let mut builder = Database::builder();
     if !at_length {
         builder.set_repair_callback(|repair| repair.abort());
     }
-    let db = builder.set_cache_size(CACHE).create(dir.join(FILE))?;
+    let db = builder.set_cache_size(cache_bytes).create(dir.join(FILE))?;
     // Readers find all tables. They are made together, and only once: a full disk has no room for that.
     if db.begin_read()?.open_table(OFFSETS).is_err() {
         let tables = begin(&db, Durability::Immediate)?;
@@ -177,7 +177,7 @@ impl Inner {
         let mut db = self.db.write();
         // Two can't have it open.
         let known = std::mem::replace(&mut *db, Err(String::new())).err();
-        *db = open(&self.dir, true).map_err(|why| why.to_string());
+        *db = open(&self.dir, self.cache_bytes, true).map_err(|why| why.to_string());
         let rest = match &*db {
             Ok(_) => {
                 self.renewals.send_modify(|count| *count += 1);
@@ -360,7 +360,10 @@ mod tests {
 
     fn embedded(dir: &Path) -> (Embedded, Arc<watch::Sender<u64>>) {
         let renewals = Arc::new(watch::Sender::new(0));
-        (Embedded::open(dir, renewals.clone()).unwrap(), renewals)
+        (
+            Embedded::open(dir, crate::EMBEDDED_CACHE_BYTES, renewals.clone()).unwrap(),
+            renewals,
+        )
     }
 
     #[tokio::test]
@@ -406,6 +409,6 @@ mod tests {
         }
         let left = tempfile::tempdir().unwrap();
         std::fs::copy(dir.path().join(FILE), left.path().join(FILE)).unwrap();
-        open(left.path(), false).unwrap();
+        open(left.path(), crate::EMBEDDED_CACHE_BYTES, false).unwrap();
     }
 }

@@ -35,6 +35,10 @@ use tokio::{
     time::{Instant, sleep},
 };
 
+/// Default size of the embedded archive's page cache.
+const EMBEDDED_CACHE_BYTES: usize = 32 << 20;
+/// Default size of the caches in front of a CQL archive.
+const CQL_CACHE_BYTES: usize = 192 << 20;
 /// After a failure so long without a question, nobody is trying again: whoever does has failed again by then.
 const UNASKED: Duration = Duration::from_secs(5);
 
@@ -127,8 +131,16 @@ impl Archive {
     /// # Errors
     /// When another process has it.
     pub fn embedded(dir: &Path) -> Result<Archive, Failed> {
+        Archive::embedded_with_cache(dir, EMBEDDED_CACHE_BYTES)
+    }
+
+    /// [`Archive::embedded`] with a page cache of `cache_bytes`.
+    ///
+    /// # Errors
+    /// When another process has the archive open.
+    pub fn embedded_with_cache(dir: &Path, cache_bytes: usize) -> Result<Archive, Failed> {
         let renewals = Arc::new(watch::Sender::new(0));
-        let store = Arc::new(embedded::Embedded::open(dir, renewals.clone())?);
+        let store = Arc::new(embedded::Embedded::open(dir, cache_bytes, renewals.clone())?);
         Ok(Archive::over(store, false, renewals))
     }
 
@@ -138,7 +150,15 @@ impl Archive {
     /// # Errors
     /// When that is no such address, or no such file.
     pub fn cql(url: &str) -> Result<Archive, Failed> {
-        let store = Arc::new(cql::Cql::new(url)?);
+        Archive::cql_with_cache(url, CQL_CACHE_BYTES)
+    }
+
+    /// [`Archive::cql`] with about `cache_bytes` of cached list rows and summaries.
+    ///
+    /// # Errors
+    /// When the URL is invalid or its CA file cannot be read.
+    pub fn cql_with_cache(url: &str, cache_bytes: usize) -> Result<Archive, Failed> {
+        let store = Arc::new(cql::Cql::new(url, cache_bytes)?);
         Ok(Archive::over(store, true, Arc::default()))
     }
 

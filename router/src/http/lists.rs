@@ -5,7 +5,13 @@
 //! and left out. Where a node gives no answer, one of the other replicas speaks.
 
 use super::{passing, search::away};
-use crate::{bounded::make_room, edge::State, past, ports::Freshness, problem::Problem};
+use crate::{
+    bounded::{CacheCapacity, make_room},
+    edge::State,
+    past,
+    ports::Freshness,
+    problem::Problem,
+};
 use archive::{Archive, Entry, Place};
 use auction::{Id, Phase};
 use futures_util::future::{join_all, try_join_all};
@@ -15,9 +21,6 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-
-/// Auctions of other nodes whose bodies are remembered.
-const BODIES: usize = 1_000;
 
 /// Rows of lists, the newest first.
 pub(super) struct Piece {
@@ -182,7 +185,8 @@ impl<'s> Lists<'s> {
         let body = is_over.then(|| past::auction(&view, shard.0))?;
         // What is over changes no more.
         let mut bodies = bodies.lock();
-        make_room(&mut bodies, BODIES, |_| false);
+        let capacity = CacheCapacity::of(self.state.options.cache_bytes).summaries;
+        make_room(&mut bodies, capacity, |_| false);
         bodies.insert(auction.to_owned(), body.clone());
         Some(body)
     }

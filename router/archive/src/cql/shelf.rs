@@ -32,10 +32,11 @@ const RENEW: Duration = Duration::from_secs(45);
 const HOLD_BODY: Duration = Duration::from_secs(600);
 /// After so long a list counts as changed, whatever the news say: rows may be written by hand, or come from a backup.
 const SAME_MAX: Duration = Duration::from_secs(600);
-/// Rows of one list, of all lists, and bodies that are kept: some 75 MB and 100 MB.
+/// Cached rows of one list.
 pub(super) const ROWS_MAX: usize = 2_000;
-const ALL_ROWS_MAX: usize = 400_000;
-const BODIES_MAX: usize = 100_000;
+/// Typical sizes of cached entries.
+const ROW_BYTES: usize = 188;
+const BODY_BYTES: usize = 1_000;
 
 /// The newest rows of a list, as they were at a version of it.
 #[derive(Debug)]
@@ -169,16 +170,16 @@ pub(super) struct Shelf {
     bodies: Cache<String, (Instant, Arc<str>)>,
 }
 
-impl Default for Shelf {
-    fn default() -> Shelf {
+impl Shelf {
+    /// Gives three eighths of `cache_bytes` to rows and half to bodies. `Spans` has the rest.
+    pub(super) fn new(cache_bytes: usize) -> Shelf {
+        let rows = cache_bytes / 8 * 3 / ROW_BYTES;
         Shelf {
-            heads: Cache::with_weighter(ALL_ROWS_MAX / ROWS_MAX, ALL_ROWS_MAX as u64, Rows),
-            bodies: Cache::new(BODIES_MAX),
+            heads: Cache::with_weighter(rows / ROWS_MAX, rows as u64, Rows),
+            bodies: Cache::new(cache_bytes / 2 / BODY_BYTES),
         }
     }
-}
 
-impl Shelf {
     /// What may be believed of a list that is at this version.
     pub(super) fn head(&self, list: &str, version: Version) -> Option<Head> {
         self.heads.get(list).filter(|head| {
@@ -287,7 +288,7 @@ mod tests {
             (silence, HOLD, false),
             (version(1), SAME_MAX + HOLD, false),
         ] {
-            let (shelf, mut head) = (Shelf::default(), Head::of(&[], 1, version(1), 0));
+            let (shelf, mut head) = (Shelf::new(crate::CQL_CACHE_BYTES), Head::of(&[], 1, version(1), 0));
             *head.true_at.lock() -= ago;
             head.same_until -= ago;
             shelf.keep("all", head);

@@ -23,8 +23,9 @@ const HOT_PARTS: i32 = 8;
 pub(super) const PASSING: [&str; 2] = [HOT, "scheduled"];
 /// What was written down within this time isn't forgotten: its row may be on its way, and clocks differ.
 pub(super) const MARKED_MS: u64 = HOUR_MS;
-/// Lists of which something is remembered, and how long.
-const LISTS_MAX: usize = 100_000;
+/// Typical size of one list's entries in `Spans`.
+const LIST_BYTES: usize = 250;
+/// How long the spans of a list are cached.
 const HOLD: Duration = Duration::from_secs(10);
 
 /// In how many parts a span of a list lies.
@@ -69,8 +70,8 @@ pub(super) fn at_ms(age: i64) -> u64 {
 }
 
 /// The spans in which lists have anything.
-#[derive(Default)]
 pub(super) struct Spans {
+    lists_max: usize,
     /// Those that were written down from here.
     marked: Mutex<HashSet<(String, i32)>>,
     /// What was read, and when: the newest first.
@@ -78,6 +79,15 @@ pub(super) struct Spans {
 }
 
 impl Spans {
+    /// Uses an eighth of `cache_bytes`.
+    pub(super) fn new(cache_bytes: usize) -> Spans {
+        Spans {
+            lists_max: cache_bytes / 8 / LIST_BYTES,
+            marked: Mutex::default(),
+            heard: Mutex::default(),
+        }
+    }
+
     pub(super) fn is_marked(&self, list: &str, span: i32) -> bool {
         // Another node may have had it forgotten.
         let may_be_gone = PASSING.contains(&list) && begun_after(list, span) > 0;
@@ -99,7 +109,7 @@ impl Spans {
 
     pub(super) fn mark(&self, list: &str, span: i32) {
         let mut marked = self.marked.lock();
-        if marked.len() >= LISTS_MAX {
+        if marked.len() >= self.lists_max {
             marked.clear();
         }
         marked.insert((list.to_owned(), span));
@@ -125,7 +135,7 @@ impl Spans {
     pub(super) fn heard(&self, list: &str, spans: Vec<i32>) -> Vec<i32> {
         if !spans.is_empty() {
             let mut heard = self.heard.lock();
-            if heard.len() >= LISTS_MAX {
+            if heard.len() >= self.lists_max {
                 heard.clear();
             }
             // This answer may have been overtaken by one that knows more.
@@ -153,7 +163,7 @@ mod tests {
 
     #[test]
     fn an_answer_that_was_overtaken_hides_no_span() {
-        let spans = Spans::default();
+        let spans = Spans::new(crate::CQL_CACHE_BYTES);
         spans.heard("all", vec![9, 4]);
         spans.heard("all", vec![9]);
         assert!(spans.of("all").is_some_and(|known| known.ends_with(&[9, 4])));
@@ -185,7 +195,7 @@ mod tests {
     fn what_begins_now_is_among_what_was_heard() {
         assert_eq!(with(&[9, 5, 2], 7), [9, 7, 5, 2]);
         assert_eq!(with(&[9, 5, 2], 5), [9, 5, 2]);
-        let spans = Spans::default();
+        let spans = Spans::new(crate::CQL_CACHE_BYTES);
         spans.heard("all", vec![3, 1]);
         assert!(spans.of("all").is_some_and(|spans| spans[1..] == [3, 1]));
         spans.heard("word/new", Vec::new());
@@ -194,7 +204,7 @@ mod tests {
 
     #[test]
     fn empty_days_that_are_over_are_forgotten_once() {
-        let spans = Spans::default();
+        let spans = Spans::new(crate::CQL_CACHE_BYTES);
         // list | days ago | relied on | forgotten
         for (list, ago, relied, forgotten) in [
             ("live", 0, true, false),

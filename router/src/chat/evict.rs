@@ -1,0 +1,109 @@
+//! Bounds the memory of chats that have no subscriber. The least recently used chats of finished auctions are evicted.
+
+use super::{Hall, Open};
+use crate::{crowd::SKETCH, ports::ChatLine};
+use auction::AuctionId;
+use tokio::sync::broadcast;
+
+/// A chat without messages: its map entry, viewer sketch and minimal channel.
+const CHAT_OVERHEAD_BYTES: usize = SKETCH + 1024;
+/// One sender's rate-limit window.
+const SENDER_BYTES: usize = 192;
+
+impl Open {
+    fn memory_bytes(&self) -> usize {
+        let desk = &self.desk;
+        let text: usize = desk.lines.iter().map(|line| line.name.len() + line.text.len()).sum();
+        CHAT_OVERHEAD_BYTES + desk.lines.capacity() * size_of::<ChatLine>() + text + desk.spoke.len() * SENDER_BYTES
+    }
+}
+
+impl Hall {
+    /// Frees the broadcast buffers of chats without subscribers, then evicts such chats until they fit in `max_bytes`.
+    ///
+    /// Only a chat that can get no more messages (`is_finished`) is evicted. Reopening any other would reuse its
+    /// sequence numbers.
+    pub fn evict_idle(&self, max_bytes: usize, mut is_finished: impl FnMut(&AuctionId) -> bool) {
+        let now = self.started.elapsed();
+        let mut chats = self.open.lock();
+        let mut idle = Vec::new();
+        for (auction, chat) in chats.iter_mut().filter(|(_, chat)| chat.lines.receiver_count() == 0) {
+            let since = *chat.idle_since.get_or_insert_with(|| {
+                chat.lines = broadcast::channel(1).0;
+                now
+            });
+            idle.push((since, chat.memory_bytes(), auction.clone()));
+        }
+        let mut total: usize = idle.iter().map(|(_, bytes, _)| bytes).sum();
+        idle.sort_unstable();
+        for (_, bytes, auction) in idle {
+            if total <= max_bytes {
+                break;
+            }
+            if is_finished(&auction) {
+                chats.remove(&auction);
+                total -= bytes;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::chat::{DeskLimits, Rules};
+    use crate::commons::Commons;
+    use auction::Id;
+    use futures_util::StreamExt;
+
+    fn id(text: &str) -> Id {
+        Id::parse(text).unwrap()
+    }
+
+    fn send(hall: &Hall, auction: &str, sender: &str) -> u64 {
+        let line = ChatLine {
+            chat_epoch: 0,
+            cseq: 0,
+            from: id(sender),
+            name: sender.into(),
+            id: id("1"),
+            text: "hello".into(),
+            act: None,
+            loud: false,
+            at_ms: 0,
+        };
+        hall.say(&id(auction), 1, line, &Rules::default()).unwrap().cseq
+    }
+
+    #[tokio::test]
+    async fn finished_chats_are_evicted_oldest_first() {
+        let hall = Hall::new(DeskLimits::default(), Commons::default());
+        let max_bytes = 64 * 1024;
+        for n in 0..200 {
+            send(&hall, &format!("lot-{n:03}"), "ann");
+            hall.evict_idle(max_bytes, |_| true);
+        }
+        let bytes: usize = hall.open.lock().values().map(Open::memory_bytes).sum();
+        assert!((max_bytes / 2..=max_bytes).contains(&bytes), "{bytes}");
+        assert_eq!(hall.recent(&id("lot-000"), 9).len(), 0);
+        assert_eq!(hall.recent(&id("lot-199"), 9).len(), 1);
+    }
+
+    #[tokio::test]
+    async fn open_auctions_and_subscribers_keep_their_chats() {
+        let hall = Hall::new(DeskLimits::default(), Commons::default());
+        send(&hall, "live", "ann");
+        send(&hall, "watched", "ann");
+        let _viewer = hall.follow(&id("watched"), 1, None, None);
+        hall.evict_idle(0, |auction| auction.as_str() != "live");
+        assert_eq!(hall.recent(&id("watched"), 9).len(), 1);
+
+        // A subscriber to an idle chat gets a full buffer again, and the sequence continues.
+        let viewer = hall.follow(&id("live"), 1, None, None);
+        let sent = ["bob", "cyd", "dan"].map(|sender| send(&hall, "live", sender));
+        assert_eq!(sent, [2, 3, 4]);
+        let received: Vec<u64> = viewer.take(4).map(|line| line.cseq).collect().await;
+        assert_eq!(received, [1, 2, 3, 4]);
+    }
+}
