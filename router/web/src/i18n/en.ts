@@ -123,6 +123,7 @@ export const en = {
   'video.connecting': 'Connecting to the live video…',
   'video.waiting': 'Waiting for the seller’s video',
   'video.stalled': 'Finding another way to the video…',
+  'video.unsupported': 'This browser cannot play the video’s format. Try another browser, or enable OpenH264 in Firefox.',
   'video.live': 'LIVE',
   'video.unmute': 'Turn sound on',
   'video.mute': 'Turn sound off',

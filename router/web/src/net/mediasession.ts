@@ -115,12 +115,3 @@ export function finalRefusal(error: unknown): Problem | undefined {
   const final = problem && problem.status >= 400 && problem.status < 500 && problem.status !== 429 && problem.code !== 'not_open';
   return final ? problem : undefined;
 }
-
-/** Bytes that came over a connection, of whatever kind: media, or only the reports of a side that listens. */
-export function bytesIn(report: RTCStatsReport): number {
-  let sum = 0;
-  for (const row of report.values() as Iterable<{ type: string; bytesReceived?: number }>) {
-    if (row.type === 'transport') sum += row.bytesReceived ?? 0;
-  }
-  return sum;
-}

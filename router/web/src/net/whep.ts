@@ -8,10 +8,11 @@
  * A node that is about to end says so (`move`): then the next session is made first, and shown from its first frame on.
  */
 import { signal } from '@preact/signals';
-import { bytesIn, MediaSession } from './mediasession';
+import { bytesIn } from '../core/stats';
+import { finalRefusal, MediaSession } from './mediasession';
 import { elsewhere } from './origins';
 
-export type Picture = 'idle' | 'connecting' | 'waiting' | 'playing' | 'stalled';
+export type Picture = 'idle' | 'connecting' | 'waiting' | 'playing' | 'stalled' | 'unsupported';
 
 /** A viewer may connect before the seller's stream is up; then nothing is wrong for this long. */
 const LOOK_MS = 250;
@@ -24,6 +25,8 @@ const STILL_MS = 8_000;
 /** A window that is being resized is told about once. */
 const TELL_MS = 400;
 const RETRY_MS = [300, 700, 1_500, 3_000];
+/** Retry delay for a stream that this browser cannot decode. The seller may switch to another codec. */
+const UNSUPPORTED_RETRY_MS = 15_000;
 /** How often a session that is to take over is asked for its first frame. */
 const SOON_MS = 40;
 
@@ -126,15 +129,22 @@ export class Watcher {
     if (this.#ended) return;
     const session = this.#make();
     this.#take(session);
-    if (this.picture.value !== 'stalled') this.picture.value = 'connecting';
+    if (this.picture.value !== 'stalled' && this.picture.value !== 'unsupported') this.picture.value = 'connecting';
     session.pc.ontrack = ({ track }) => this.#show(track);
     session.open().then(
       () => {
         this.#tell();
         this.#look(session);
       },
-      () => {
+      (error: unknown) => {
         if (session.isOver) return;
+        // The node rejects an offer that lacks the stream's codec, such as H.264 in a Firefox without OpenH264.
+        if (this.#expected && finalRefusal(error)?.code === 'bad_request') {
+          this.#drop();
+          this.picture.value = 'unsupported';
+          this.#timer = window.setTimeout(() => this.#connect(), UNSUPPORTED_RETRY_MS);
+          return;
+        }
         if (this.#failures >= 1) elsewhere();
         this.#again();
       },

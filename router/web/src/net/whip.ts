@@ -4,7 +4,8 @@
  */
 import { signal } from '@preact/signals';
 import { encodings, type Sent, together } from '../core/layers';
-import { bytesIn, finalRefusal, MediaSession } from './mediasession';
+import { bytesIn } from '../core/stats';
+import { finalRefusal, MediaSession } from './mediasession';
 import { elsewhere } from './origins';
 import { testPicture } from './testpicture';
 
@@ -183,7 +184,7 @@ export class Broadcaster {
       if (session.isOver) return;
       const now = performance.now();
       const bytes = bytesIn(report);
-      if (bytes > this.#heard.bytes) this.#heard = { bytes, at: now };
+      if (bytes !== this.#heard.bytes) this.#heard = { bytes, at: now };
       else if (now - this.#heard.at > DEAD_MS) {
         elsewhere();
         return this.#again();

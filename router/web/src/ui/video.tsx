@@ -51,7 +51,8 @@ export function Video({ auction, room }: { auction: Auction; room: Room }) {
   const words = auction.phase === 'closed' ? t('video.ended')
     : picture === 'idle' ? t('video.idle')
       : picture === 'connecting' ? t('video.connecting')
-        : picture === 'stalled' ? t('video.stalled') : t('video.waiting');
+        : picture === 'unsupported' ? t('video.unsupported')
+          : picture === 'stalled' ? t('video.stalled') : t('video.waiting');
   const veiled = auction.phase === 'closed' || !playing;
   return (
     <div class="video" data-picture={picture} data-frames={stats.frames}>
