@@ -1,0 +1,119 @@
+// Third-party clients: ffmpeg as a WHIP publisher, and Firefox as seller and viewer. Each must keep its first session.
+import assert from 'node:assert/strict';
+import { execFileSync, spawn } from 'node:child_process';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import * as b from './lib/browser.mjs';
+import { ARTIFACTS, isMock, startCluster } from './lib/cluster.mjs';
+import { launchFirefox } from './lib/firefox.mjs';
+
+/** Firefox gathers ICE candidates only on the default route's interface. The test adds one whose peer drops everything. */
+const ADDRESS = '192.0.2.1';
+/** WHIP output needs ffmpeg 8 or later. */
+const FFMPEG = process.env.WHIP_FFMPEG ?? 'ffmpeg';
+const FPS = 10;
+const OPTIONS = { timeout: 180_000, skip: isMock };
+let cluster;
+
+before(async () => {
+  assert.equal(process.env.RUSHROOM_NETNS, '1', 'needs a network namespace: run `npm run test:browser`');
+  execFileSync('sh', ['-ec', `ip link add media type veth peer nowhere; ip address add ${ADDRESS}/24 dev media; ip link set media up; ip link set nowhere up
+    ip route add default dev media`]);
+  cluster = await startCluster('clients', { RUSHROOM_MEDIA_IP: ADDRESS });
+}, { timeout: 90_000 });
+after(async () => {
+  await cluster?.stop();
+  execFileSync('ip', ['link', 'delete', 'media']);
+});
+
+const url = (path) => cluster.base(cluster.nodes()[0]) + path;
+
+function post(path, body, token) {
+  const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': crypto.randomUUID(), ...(token && { Authorization: `Bearer ${token}` }) };
+  return cluster.api(cluster.nodes()[0], `/api/v1${path}`, { method: 'POST', headers, body: JSON.stringify(body) });
+}
+
+/** Creates and starts an auction. Returns its seller's guest session. */
+async function startAuction(id) {
+  const seller = await post('/auth/guest', { name: 'Sora', role: 'seller' });
+  const rush = { cut_per_raise_ppm: 300_000, cut_ppm_max: 200_000, floor_ms: 10_000 };
+  await post('/auctions', { id, title: 'Desk lamp', currency: 'USD', start_price: 10_000, duration_ms: 600_000, guests: true, rush }, seller.token);
+  await post(`/auctions/${id}/start`, {}, seller.token);
+  return seller;
+}
+
+/** Init script: counts the page's peer connections, one for each WHIP or WHEP session. */
+function countSessions() {
+  window.sessions = 0;
+  window.RTCPeerConnection = class extends window.RTCPeerConnection {
+    constructor(...args) {
+      super(...args);
+      window.sessions += 1;
+    }
+  };
+}
+
+/** Init script: signs the seller in, and keeps the camera small so that encoding needs little CPU. */
+function prepareSeller(session, frameRate) {
+  if (location.protocol !== 'http:') return;
+  localStorage.setItem('rushroom.session.seller', JSON.stringify(session));
+  const { mediaDevices } = navigator;
+  const getUserMedia = mediaDevices.getUserMedia.bind(mediaDevices);
+  mediaDevices.getUserMedia = (constraints) => getUserMedia({ ...constraints, video: { width: 320, height: 240, frameRate } });
+}
+
+const sessions = (page) => page.evaluate(() => window.sessions);
+
+/** Waits until the viewer's first session is playing and has decoded `frames` frames. Calls `check` at each poll. */
+async function play(t, viewer, frames, check) {
+  for (;;) {
+    await check();
+    assert.ok((await sessions(viewer)) <= 1, 'the viewer keeps its first WHEP session');
+    const state = await viewer.evaluate(() => ({ ...document.querySelector('[data-picture]')?.dataset }));
+    if (state.picture === 'playing' && Number(state.frames) >= frames) return;
+    await sleep(250, undefined, { signal: t.signal });
+  }
+}
+
+test('ffmpeg publishes 20 s of video in one WHIP session', OPTIONS, async (t) => {
+  assert.match(execFileSync(FFMPEG, ['-hide_banner', '-muxers'], { encoding: 'utf8' }), / whip /, 'set WHIP_FFMPEG to ffmpeg 8 or later');
+  const chromium = await b.launch();
+  t.after(() => chromium.close());
+  const seller = await startAuction('ffmpeg');
+  const key = await post('/auctions/ffmpeg/stream-key', {}, seller.token);
+  const { page, errors } = await b.person(chromium, { width: 800, height: 600 });
+  await page.addInitScript(countSessions);
+  await page.goto(url('/a/ffmpeg'));
+
+  const encode = `-nostdin -loglevel warning -re -f lavfi -i testsrc2=size=160x120:rate=${FPS} -re -f lavfi -i sine=sample_rate=48000
+    -c:v libx264 -preset ultrafast -tune zerolatency -profile:v baseline -g ${FPS} -c:a libopus -ac 2 -f whip`.split(/\s+/);
+  const ffmpeg = spawn(FFMPEG, [...encode, '-authorization', key.token, key.url], { stdio: ['ignore', 'ignore', 'inherit'] });
+  t.after(() => ffmpeg.kill('SIGKILL'));
+  // ffmpeg never reconnects, so every frame belongs to its first session.
+  await play(t, page, 20 * FPS, () => assert.equal(ffmpeg.exitCode ?? ffmpeg.signalCode, null, 'ffmpeg is still publishing'));
+  assert.deepEqual(errors, []);
+});
+
+test('Firefox sells and watches without reconnecting', OPTIONS, async (t) => {
+  const firefox = await launchFirefox();
+  t.after(() => firefox.close());
+  const errors = [];
+  const [seller, viewer] = [await firefox.newPage({ type: 'window' }), await firefox.newPage({ type: 'window' })];
+  for (const page of [seller, viewer]) {
+    page.on('pageerror', (error) => errors.push(error.message));
+    await page.evaluateOnNewDocument(countSessions);
+  }
+  await seller.evaluateOnNewDocument(prepareSeller, await startAuction('firefox'), FPS);
+  await viewer.goto(url('/a/firefox'));
+  await seller.goto(url('/studio/firefox'));
+  await seller.locator('[data-source=camera]').click();
+  await seller.locator(b.at('go-live')).click();
+
+  // A page that sees no incoming bytes reconnects within 2 s.
+  await play(t, viewer, 8 * FPS, async () => assert.ok((await sessions(seller)) <= 1, 'the seller keeps its first WHIP session'));
+  await viewer.screenshot({ path: join(ARTIFACTS, 'firefox-viewer.png') });
+  await seller.screenshot({ path: join(ARTIFACTS, 'firefox-seller.png') });
+  assert.match(await seller.$eval('.air-state', (status) => status.textContent), /[1-9]\d*\s*×\s*[1-9]/, 'the studio shows the size that it sends');
+  assert.deepEqual(errors, []);
+});
