@@ -42,7 +42,7 @@ use crate::{
     state_machine::{Replica, StateMachine, blocking},
     types::{Answer, Home, LogId, Payload, TypeConfig},
     versions::Agreed,
-    wal::Wal,
+    wal::{Wal, disk::Disk},
 };
 use auction::{Applied, AuctionId, Cold, Limits, Settled};
 use futures_util::future::BoxFuture;
@@ -160,19 +160,7 @@ impl Group {
 
     async fn recover(ground: &Ground, shard: ShardId, id: u64, found: Option<Found>) -> Result<Arc<Group>, NotOpened> {
         let file = SnapshotFile::new(&ground.snapshots, shard.0);
-        let opened = async {
-            prepare(ground, shard, id, found.as_ref()).await?;
-            settled(ground, shard, id, file.clone()).await
-        };
-        let cold = match opened.await {
-            Ok(cold) => cold,
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                let why = error.to_string();
-                return Err(NotOpened::Hurt(why.clone(), found.map(|found| found.hurt_by(&why))));
-            }
-            Err(error) => return Err(error.to_string().into()),
-        };
-        let log = LogStore::open(shard.0, id, ground.wal.clone(), found, &ground.raft).await?;
+        let (log, cold) = open_storage(ground, shard, id, found).await?;
         let (limits, machine_log, its_file) = (ground.limits, log.clone(), file.clone());
         let machine = blocking(move || StateMachine::open(machine_log, its_file, limits, cold)).await;
         let machine = machine.map_err(|error| error.to_string())?;
@@ -386,6 +374,31 @@ impl Log for Group {
     }
 }
 
+/// Opens the replica's log and cold store, both consistent with its snapshot.
+async fn open_storage(
+    ground: &Ground,
+    shard: ShardId,
+    id: u64,
+    found: Option<Found>,
+) -> Result<(LogStore, ColdStore), NotOpened> {
+    let opened = async {
+        let snapshot = prepare(ground, shard, id, found.as_ref()).await?;
+        let file = SnapshotFile::new(&ground.snapshots, shard.0);
+        io::Result::Ok((snapshot, settled(ground, shard, id, file).await?))
+    };
+    let (snapshot, cold) = match opened.await {
+        Ok(opened) => opened,
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            let why = error.to_string();
+            return Err(NotOpened::Hurt(why.clone(), found.map(|found| found.hurt_by(&why))));
+        }
+        Err(error) => return Err(error.to_string().into()),
+    };
+    let log = LogStore::open(shard.0, id, ground.wal.clone(), found, &ground.raft).await?;
+    log.reconcile(snapshot).await.map_err(|error| error.to_string())?;
+    Ok((log, cold))
+}
+
 /// The replica's settled auctions on disk, as its snapshot names them.
 async fn settled(ground: &Ground, shard: ShardId, id: u64, file: SnapshotFile) -> io::Result<ColdStore> {
     let place = ground.cold.clone();
@@ -397,8 +410,8 @@ async fn settled(ground: &Ground, shard: ShardId, id: u64, file: SnapshotFile) -
 }
 
 /// Makes the snapshot's file this replica's own, or none, and sees that it goes as far as the log has been thrown away.
-/// `InvalidData`: what there is of this replica is damaged.
-async fn prepare(ground: &Ground, shard: ShardId, id: u64, found: Option<&Found>) -> io::Result<()> {
+/// Returns the snapshot's last log id. `InvalidData` means that the replica is corrupt.
+async fn prepare(ground: &Ground, shard: ShardId, id: u64, found: Option<&Found>) -> io::Result<Option<LogId>> {
     let place = ground.clone();
     let file = SnapshotFile::new(&ground.snapshots, shard.0);
     // Whatever lies there was another replica's.
@@ -409,17 +422,25 @@ async fn prepare(ground: &Ground, shard: ShardId, id: u64, found: Option<&Found>
             return Ok(None);
         }
         refound::adopt_planted(&place, shard, id)?;
-        Ok(file.read()?.and_then(|(meta, _)| meta.last_log_id))
+        let last = file.read()?.and_then(|(meta, _)| meta.last_log_id);
+        if last.is_some() {
+            // The previous process may have died between the rename and its fsync. The log is about to be purged up to here.
+            place.snapshots.disk.sync_dir(&place.snapshots.dir)?;
+        }
+        Ok(last)
     });
     let snapshot = snapshot.await?;
     if !foreign && found.and_then(Found::purged) > snapshot {
+        let problem = if snapshot.is_some() { "outdated" } else { "missing" };
         let why = format!(
-            "[log_without_snapshot] shard {}: entries are gone from replica {id}'s log that its snapshot doesn't hold",
-            shard.0
+            "[log_without_snapshot] shard {}: the snapshot in {} is {problem}, and replica {id}'s log no longer has the \
+             entries that it covered",
+            shard.0,
+            ground.snapshots.dir.display()
         );
         return Err(io::Error::new(io::ErrorKind::InvalidData, why));
     }
-    Ok(())
+    Ok(snapshot)
 }
 
 fn config(options: &RaftOptions) -> Result<Config, String> {

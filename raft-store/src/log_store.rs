@@ -13,7 +13,10 @@
 //!
 //! Deliberately absent: what entries mean, and when to compact (`janitor`).
 
+#[cfg(test)]
+mod crash_tests;
 mod disk;
+mod reconcile;
 #[cfg(test)]
 mod tests;
 
@@ -228,6 +231,8 @@ impl Memory {
         }
         self.first = self.first.max(id.index + 1);
         self.purged = self.purged.max(Some(id));
+        // Otherwise every group keeps the capacity of its longest log.
+        self.entries.shrink_to(2 * self.entries.len());
     }
 }
 
@@ -515,20 +520,17 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
+    /// Returns only once the truncation is durable. openraft may next install a snapshot or save a commit index, and either
+    /// can reach the disk ahead of the WAL's queue, where it would contradict the entries removed here.
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
-        let room = self.wal.room().await?;
         let from = last.map_or(0, |id| id.index + 1);
-        let mut memory = self.memory.lock();
-        memory.truncate(from);
+        // Memory first, so that a concurrent `rewrite` cannot queue the removed entries behind the truncation.
+        self.memory.lock().truncate(from);
         if skips(Unwritten::Cut) {
             return Ok(());
         }
-        // Not waited for: whatever is appended next lies behind it in the same log.
-        self.wal.push(
-            room,
-            Op::new(vec![self.record(Kind::Truncate, disk::write_truncate(from))], None),
-        );
-        Ok(())
+        let record = self.record(Kind::Truncate, disk::write_truncate(from));
+        self.wal.write(vec![record]).await
     }
 
     async fn purge(&mut self, id: LogId) -> Result<(), io::Error> {

@@ -83,14 +83,14 @@ fn openrafts_suite_for_storage_passes() {
     runtime.block_on(Suite::test_all(Builder)).unwrap();
 }
 
-fn log_id(term: u64, index: u64) -> LogId {
+pub(super) fn log_id(term: u64, index: u64) -> LogId {
     LogId {
         leader_id: LeaderId::new(term, 1),
         index,
     }
 }
 
-async fn append(log: &mut LogStore, term: u64, indexes: std::ops::Range<u64>) {
+pub(super) async fn append(log: &mut LogStore, term: u64, indexes: std::ops::Range<u64>) {
     let entries: Vec<LogEntry> = indexes
         .map(|index| LogEntry {
             log_id: log_id(term, index),
