@@ -5,8 +5,8 @@
 //!        ^------------------------------- a pause: short while something moves ----------------------------'
 //! ```
 //!
-//! It keeps nothing but since when nodes are silent, which a new leader counts from anew: rather a grace too long than a
-//! node replaced that was only unheard by somebody else.
+//! Its only state is `Timers`, which a new leader restarts from zero: a grace period that is too long is safer than replacing
+//! a node that only the previous leader could not reach.
 //!
 //! Whoever led shard 0 when it was cut off, and was frozen or heard nothing since, still believes to lead it when it is back:
 //! its map is of then, and its look is of now. By that map every replica that came meanwhile is a stranger, to be sent away.
@@ -23,7 +23,10 @@ use crate::{
     types::{Answer, LogId, MetaCommand, Payload},
 };
 use futures_util::future::join_all;
-use placement::{ClusterMap, Facts, NodeId, ShardId, decide, mover::Limits};
+use placement::{
+    ClusterMap, Facts, NodeId, ShardId, decide,
+    mover::{Limits, QuietWaits},
+};
 use std::{
     collections::BTreeMap,
     sync::Arc,
@@ -55,16 +58,25 @@ pub(crate) type Waits = BTreeMap<ShardId, String>;
 /// How long a majority may take to say that this node leads shard 0.
 const CONFIRM_PATIENCE: Duration = Duration::from_secs(1);
 
+/// What the mover measures across polls while it leads.
+#[derive(Default)]
+struct Timers {
+    /// When each node last responded.
+    heard: BTreeMap<NodeId, Instant>,
+    quiet_waits: QuietWaits,
+    last_poll: Option<Instant>,
+}
+
 /// Runs until it is aborted.
 pub(crate) async fn run(meta: Arc<Group>, crew: Crew, limits: Limits, pace: Pace, waits: watch::Sender<Waits>) {
     let mut leadership = meta.leadership();
     let mut maps = meta.replica.map.subscribe();
-    let mut heard: BTreeMap<NodeId, Instant> = BTreeMap::new();
+    let mut timers = Timers::default();
     loop {
         let known = *leadership.borrow_and_update();
         let map = maps.borrow_and_update().clone();
         let (Some(map), true) = (map, known.leading) else {
-            heard.clear();
+            timers = Timers::default();
             metrics::moving(0, 0);
             let _ = waits.send_if_modified(|waits| !std::mem::take(waits).is_empty());
             let changed = tokio::select! {
@@ -76,7 +88,7 @@ pub(crate) async fn run(meta: Arc<Group>, crew: Crew, limits: Limits, pace: Pace
                 Err(_) => return,
             }
         };
-        let acted = step(&meta, &crew, &limits, known.term, &map, &mut heard, &waits).await;
+        let acted = step(&meta, &crew, &limits, known.term, &map, &mut timers, &waits).await;
         let busy = acted || !map.steering.moves.is_empty() || !map.steering.goal.is_empty();
         tokio::select! {
             () = tokio::time::sleep(if busy { pace.busy } else { pace.idle }) => {}
@@ -93,12 +105,16 @@ async fn step(
     limits: &Limits,
     term: u64,
     map: &ClusterMap,
-    heard: &mut BTreeMap<NodeId, Instant>,
+    timers: &mut Timers,
     waits: &watch::Sender<Waits>,
 ) -> bool {
     let looks = crew.looks(map.nodes.keys().copied()).await;
-    let (facts, members) = facts(looks, heard);
+    let (mut facts, members) = facts(looks, &mut timers.heard);
+    facts.quiet_waits.clone_from(&timers.quiet_waits);
     let decision = decide(map, &facts, limits);
+    let last_poll = timers.last_poll.replace(Instant::now());
+    let elapsed_ms = last_poll.map_or(0, |at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX));
+    timers.quiet_waits.record(map, &facts, &decision, limits, elapsed_ms);
     metrics::moving(map.steering.moves.len(), map.steering.goal.len());
     waits.send_if_modified(|present| {
         let changed = *present != decision.waits;

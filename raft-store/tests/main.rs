@@ -4,6 +4,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod busy_shard;
 mod clock_feed;
 mod clock_fleet;
 mod clock_proposer;
@@ -12,9 +13,11 @@ mod cold;
 mod common;
 mod hosts;
 mod lost_log;
+mod memory;
 mod moves;
 mod refound;
 mod refound_steps;
 mod rest;
 mod snapshots;
 mod speaker;
+mod stale_log;

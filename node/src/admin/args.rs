@@ -124,7 +124,7 @@ pub(super) enum Command {
         #[command(subcommand)]
         command: OpsCommand,
     },
-    /// Restart nodes one after the other, each only when all are whole and no auction that it leads closes within 30 s.
+    /// Restart nodes one after the other, each only when the cluster is healthy and it leads no auction that is about to close.
     RollingRestart(Roll),
     /// Print a completion script.
     Completion {
@@ -297,6 +297,10 @@ pub(super) struct Roll {
     /// Restart though an auction closes soon, or a shard would be without a majority; the reason is kept.
     #[arg(long, value_name = "REASON")]
     pub(super) force: Option<String>,
+    /// Seconds to wait, per node, for a moment without an imminent close. After that, its busy shards change leader anyway.
+    /// Has no effect unless it is less than --timeout.
+    #[arg(long, value_name = "S", default_value_t = 60)]
+    pub(super) quiet_wait: u64,
     /// Longest wait until a node may be restarted, and until it is whole again, seconds.
     #[arg(long, default_value_t = 120)]
     pub(super) timeout: u64,

@@ -6,10 +6,9 @@
 //! has its log, or an auction that the node leads closes within 30 s, and writes down what it allows. A reason overrides
 //! that. After the last one: all is whole again, or the roll has failed.
 //!
-//! Where something always closes soon there is no such moment for a node that leads many shards; there is one for each of
-//! them. So while a node waits for that, its leaderships go elsewhere one by one, each when its own shard is calm, and stay there
-//! for a while by preference; those of shards with nothing live stay, for nobody feels them go. A node that leads nothing
-//! live may be restarted: nobody notices a follower that is gone for a moment.
+//! A node that leads many busy shards may never have such a moment. While it waits, its shards with live auctions are
+//! transferred one by one, each when it has no imminent close, and a temporary override keeps them away. After `--quiet-wait`
+//! the remaining transfers are forced. The restart itself is not, so the quorum check still applies.
 
 use super::args::{AdminArgs, Roll};
 use super::client::Client;
@@ -158,7 +157,8 @@ async fn ask(
 
 /// Waits until a node may be restarted: until its shards have a majority without it, and nothing that it leads closes soon.
 async fn until_allowed(client: &Client, node: NodeId, how: &Roll, args: &AdminArgs) -> Result<Option<String>> {
-    let deadline = Instant::now() + Duration::from_secs(how.timeout);
+    let started = Instant::now();
+    let deadline = started + Duration::from_secs(how.timeout);
     let mut waits = None;
     loop {
         let Some(refused) = ask(client, node, how, args, false).await? else {
@@ -168,7 +168,8 @@ async fn until_allowed(client: &Client, node: NodeId, how: &Roll, args: &AdminAr
             return Ok(Some(told(&refused)));
         }
         if refused.code == "closes_soon" {
-            step_aside(client, node, how, args).await?;
+            let overdue = how.quiet_wait < how.timeout && started.elapsed().as_secs() >= how.quiet_wait;
+            step_aside(client, node, overdue, how, args).await?;
         }
         if Instant::now() > deadline {
             return Ok(Some(told(&refused)));
@@ -181,40 +182,48 @@ async fn until_allowed(client: &Client, node: NodeId, how: &Roll, args: &AdminAr
     }
 }
 
-/// Hands over what a node leads of shards in which something is live, as far as each of them is calm now.
-async fn step_aside(client: &Client, node: NodeId, how: &Roll, args: &AdminArgs) -> Result<()> {
+/// Transfers the node's shards with live auctions. Those with an imminent close stay, unless the wait is `overdue`.
+async fn step_aside(client: &Client, node: NodeId, overdue: bool, how: &Roll, args: &AdminArgs) -> Result<()> {
     let overview = client.overview().await?;
     let Some(known) = overview.map.nodes.get(&node) else {
         return Ok(());
     };
     let status = client.elsewhere(&known.grpc).await?.status().await?;
-    let live = |shard: &ShardId| {
-        let own = status.replicas.iter().find(|replica| replica.shard == shard.0);
-        own.is_some_and(|own| own.role == "leader" && own.auctions_live > 0)
-    };
     let mut leads: BTreeMap<NodeId, usize> = BTreeMap::new();
     overview
         .leaders
         .values()
         .for_each(|leader| *leads.entry(*leader).or_default() += 1);
-    for shard in overview.map.placement.keys().filter(|shard| live(shard)) {
-        let others = overview.map.replicas_of(*shard).iter().map(|replica| replica.0);
-        let heirs = others.filter(|other| *other != node && overview.alive.contains(other));
-        let Some(heir) = heirs.min_by_key(|heir| leads.get(heir).copied().unwrap_or_default()) else {
+    for replica in status.replicas.iter().filter(|replica| replica.role == "leader") {
+        let (shard, live) = (replica.shard, replica.auctions_live > 0);
+        if !live && !overdue {
             continue;
-        };
-        let request = pb::TransferRequest {
-            shard: shard.0,
-            to: Some(heir.0),
+        }
+        let others = overview.map.replicas_of(ShardId(shard)).iter().map(|replica| replica.0);
+        let heirs = others.filter(|other| *other != node && overview.alive.contains(other));
+        // An override cannot prefer a node that is draining or has weight 0. Without one, the leader picks a successor.
+        let heirs = heirs.filter(|heir| overview.map.share(*heir) > 0);
+        let heir = heirs.min_by_key(|heir| leads.get(heir).copied().unwrap_or_default());
+        let request = |force, dry_run| pb::TransferRequest {
+            shard,
+            to: heir.map(|heir| heir.0),
             who: args.who.clone(),
-            force: None,
-            dry_run: false,
+            force,
+            dry_run,
             for_ms: Some(ASIDE.as_millis() as u64 + how.timeout.saturating_mul(1_000)),
         };
-        // Refused: it isn't calm, or its heir isn't ready. Another look comes.
-        if client.transfer(request).await?.refused.is_none() {
+        // A shard without a live auction can block the restart too, with another timer. It is only probed here.
+        let mut refused = client.transfer(request(None, !live)).await?.refused;
+        if overdue && refused.as_ref().is_some_and(|refused| refused.code == "closes_soon") {
+            let reason = format!("no quiet moment within {} s of a rolling restart", how.quiet_wait);
+            refused = client.transfer(request(Some(reason), false)).await?.refused;
+        } else if !live {
+            continue;
+        }
+        // A refused transfer is tried again at the next poll.
+        if let (None, Some(heir)) = (refused, heir) {
             *leads.entry(heir).or_default() += 1;
-            complain(&format!("node {}: shard {} is led by node {}", node.0, shard.0, heir.0));
+            complain(&format!("node {}: shard {shard} is led by node {}", node.0, heir.0));
         }
     }
     Ok(())

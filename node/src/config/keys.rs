@@ -29,7 +29,7 @@ macro_rules! keys {
     ($($field:ident: $type:ty = $name:literal, $default:literal, $unit:literal, $doc:literal;)*) => {
         /// The settings of one node, read and checked.
         #[derive(Clone)]
-        pub(crate) struct Config { $(#[doc = $doc] pub(crate) $field: $type,)* }
+        pub(crate) struct Config { $(#[doc = $doc] pub(crate) $field: $type,)* pub(super) places: Places }
 
         /// The table.
         pub(crate) const KEYS: &[Key] = &[$(Key {
@@ -39,9 +39,10 @@ macro_rules! keys {
         impl Config {
             /// Reads each key from the last source that has it. All faults come together; where a value is faulty the
             /// default stands in, so that what the others say together can be checked all the same.
-            pub(super) fn parse(sources: &[&dyn Source], places: &mut Places, faults: &mut Vec<Fault>) -> Option<Config> {
-                $(let $field = one::<$type>(sources, $name, $default, places, faults);)*
-                Some(Config { $($field: $field?,)* })
+            pub(super) fn parse(sources: &[&dyn Source], faults: &mut Vec<Fault>) -> Option<Config> {
+                let mut places = Places::new();
+                $(let $field = one::<$type>(sources, $name, $default, &mut places, faults);)*
+                Some(Config { $($field: $field?,)* places })
             }
         }
     };
@@ -85,6 +86,7 @@ keys! {
     http_url: String = "http.url", "", "", "Base URL told to clients; empty: from http.listen.";
     http_proxies: Proxies = "http.proxies", "", "", "Load balancers before this node, as addresses and networks with commas between them: limits count whom their X-Forwarded-For names. Empty: none, and that header is not believed.";
     http_origins: String = "http.origins", "", "", "Origins, with commas between them, whose pages may open a WebSocket, beside this cluster's own and those of the browser's own machine; *: any (no cookie is ever used, so a foreign page can only watch, or act for who gives it a token).";
+    http_cache_bytes: u64 = "http.cache_bytes", "33554432", "bytes", "Memory for cached tokens, names and auction summaries.";
     listen_backlog: u32 = "listen.backlog", "65535", "connections", "Connections that may wait at http.listen and grpc.listen to be taken in: a node that dies sends its whole audience at once. The kernel allows no more than net.core.somaxconn.";
     grpc_listen: SocketAddr = "grpc.listen", "127.0.0.1:8081", "", "gRPC for other nodes.";
     grpc_advertise: String = "grpc.advertise", "", "", "host:port told to other nodes; empty: grpc.listen.";
@@ -116,6 +118,7 @@ keys! {
     cluster_founders: Founders = "cluster.founders", "", "", "The nodes that found the cluster, the same list on each; empty: this node alone.";
     cluster_join: String = "cluster.join", "", "", "host:port (gRPC) of any node of a cluster that lives, for a node that joins it; empty: this node is a founder.";
     cluster_dead_after_ms: u64 = "cluster.dead_after_ms", "300000", "ms", "A node that is silent for so long is lost: its replicas are replaced.";
+    cluster_quiet_wait_ms: u64 = "cluster.quiet_wait_ms", "60000", "ms", "Longest total time for which imminent closes delay the planned moves of a shard. Repairs never wait.";
     cluster_secret: String = "cluster.secret", "", "", "Seed of the keys that sign tokens, 64 hex digits, the same on each node; empty: made once in node.dir (one node only). Replaced in the settings' file, it is taken without a restart, as cluster.secrets_old is. Secret.";
     cluster_secrets_old: String = "cluster.secrets_old", "", "", "Other seeds of such keys that are believed, with commas between them: the one before, after a rotation; the next one, before it. Secret.";
     auth_url: String = "auth.url", "", "", "Base URL to which providers send people back, as in https://auction.example.com: the same on each node, as the providers know it. Empty: http.url.";
@@ -137,6 +140,8 @@ keys! {
     push_contact: String = "push.contact", "", "", "Whom those services write to if something is wrong with what we send, as in mailto:ops@example.com. Apple's wants one.";
     archive_url: String = "archive.url", "", "", "Where auctions are archived for searches and history: cql://[USER:PASSWORD@]HOST[:PORT][,HOST]/KEYSPACE[?OPTION[&OPTION]], one Cassandra or ScyllaDB for all nodes. Options: replicas=N (3); ca=FILE, a PEM file of its authorities, for TLS. Empty: `archive` in node.dir, each node its own. Secret.";
     archive_backlog: u32 = "archive.backlog", "50000", "notes", "What was said in chats and done by operators waits here while the archive gives no answer; beyond that it is lost. Auctions, bids and orders never are.";
+    archive_cache_bytes: u64 = "archive.cache_bytes", "33554432", "bytes", "Page cache of the embedded archive.";
+    archive_cql_cache_bytes: u64 = "archive.cql_cache_bytes", "201326592", "bytes", "Memory for cached search results when archive.url is set.";
     items_free_bytes: u64 = "items.free_bytes", "4294967296", "bytes", "Room that pictures and films leave on a folder's disk: uploads that would take more of it are refused.";
     items_url: String = "items.url", "", "", "Base URL of a CDN that fetches `/goods/…` from the nodes; pages load items' pictures and films from there. Wants items.store. Empty: from the nodes.";
     items_sign_h: u32 = "items.sign_h", "0", "h", "Addresses of items' pictures and films end after so long at the earliest, and twice that at the latest. 0: never.";
@@ -151,6 +156,8 @@ keys! {
     raft_snapshot_after_bytes: u64 = "raft.snapshot_after_bytes", "16777216", "bytes", "A shard makes a snapshot when its log grew by so much ...";
     raft_snapshot_after_s: u64 = "raft.snapshot_after_s", "3600", "s", "... or when so much time passed and anything was logged at all.";
     raft_cold_after_ms: u64 = "raft.cold_after_ms", "60000", "ms", "An auction that nothing can change any more leaves memory, and snapshots, so long after it settled: it is read from disk then. 0: never.";
+    raft_cold_cache_bytes: u64 = "raft.cold_cache_bytes", "16777216", "bytes", "Memory for cold auctions that were read recently.";
+    raft_log_memory_bytes: u64 = "raft.log_memory_bytes", "67108864", "bytes", "Memory for the Raft logs of all shards. Above it, the largest logs are snapshotted and purged.";
     log_segment_bytes: u64 = "log.segment_bytes", "67108864", "bytes", "Size of one file of the log.";
     log_low_water_bytes: u64 = "log.low_water_bytes", "268435456", "bytes", "Free room on the log's disk below which it says that it is nearly full.";
     log_stall_ms: u64 = "log.stall_ms", "1000", "ms", "A write in the disk's hands for so long means that the disk hangs: this node gives its leaderships away.";
@@ -163,6 +170,7 @@ keys! {
     lanes_pipeline: u64 = "lanes.pipeline", "1", "entries", "Entries of a shard in flight before smaller ones wait to be filled. More only where nodes are far apart.";
     lanes_lane_ms: u64 = "lanes.lane_ms", "40", "ms", "Work that the lanes of a shard may hold, in time to drain it.";
     chat_words: String = "chat.words", "", "", "Words that no chat takes, with commas between them; sellers and their hosts name more for their own.";
+    chat_cache_bytes: u64 = "chat.cache_bytes", "16777216", "bytes", "Memory for recent chat messages of finished auctions.";
     payments_provider: PaymentsProvider = "payments.provider", "direct", "", "Who keeps a buyer's money until the seller has delivered: direct (they see to it themselves) or fake (for demos and tests: no money moves).";
     admin_http: bool = "admin.http", "false", "", "Opens /api/v1/admin/* to operators' tokens.";
     limits_bids_per_s: u32 = "limits.bids_per_s", "100", "bids/s", "Bids of one person; a burst is four times as many.";

@@ -18,15 +18,19 @@
 //! *Gone means gone*: a replica is dropped from the map only after the group's members no longer name it, and only then
 //! does its node throw it away.
 //!
-//! And three are courtesies: at most `per_node` moves load a node, nothing disturbs a shard in which a live auction closes
-//! within `hot_ms` (an operator's reason overrides that), and nothing begins while moves are paused.
+//! Three more limit the disturbance: at most `per_node` moves load a node, planned work waits a bounded time for a moment
+//! without an imminent close (`quiet`), and nothing begins while moves are paused.
 //!
 //! Deliberately absent: clocks, sockets, openraft. Who is alive and for how long is an argument.
 
 mod advance;
 mod begin;
+mod quiet;
+mod rejoin;
 #[cfg(test)]
 mod tests;
+
+pub use quiet::QuietWaits;
 
 use crate::{ClusterMap, NodeId, ReplicaId, Rules, ShardId, Standing};
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,8 +43,10 @@ const CLOSES_SOON: &str = "a live auction closes soon";
 pub struct Limits {
     /// Moves that may load a node at once.
     pub per_node: usize,
-    /// A live auction that closes within so many ms isn't disturbed.
+    /// Planned work avoids a shard in which a live auction closes within this time.
     pub hot_ms: u64,
+    /// Longest total time for which imminent closes delay a shard's planned work.
+    pub quiet_wait_ms: u64,
     /// A new replica has caught up when it lacks at most so many entries.
     pub lag_max: u64,
     /// A node that is silent for so many ms is lost, and its replicas are replaced.
@@ -54,6 +60,7 @@ impl Default for Limits {
         Limits {
             per_node: 2,
             hot_ms: 30_000,
+            quiet_wait_ms: 60_000,
             lag_max: 64,
             dead_after_ms: 300_000,
             rules: Rules::default(),
@@ -84,6 +91,10 @@ impl GroupFacts {
         self.pending || self.voters.len() > 1
     }
 
+    pub(crate) fn closes_within(&self, window_ms: u64) -> bool {
+        self.closes_in_ms.is_some_and(|in_ms| in_ms <= window_ms)
+    }
+
     /// All who vote, before or after a change that is half done.
     pub(crate) fn voting(&self) -> BTreeSet<ReplicaId> {
         self.voters.iter().flatten().copied().collect()
@@ -111,6 +122,8 @@ pub struct Facts {
     pub seats: BTreeMap<NodeId, BTreeMap<ShardId, ReplicaId>>,
     /// The groups that have a leader that answered.
     pub groups: BTreeMap<ShardId, GroupFacts>,
+    /// How long each shard's work has waited for a quiet moment.
+    pub quiet_waits: QuietWaits,
 }
 
 impl Facts {
@@ -179,7 +192,9 @@ pub fn decide(map: &ClusterMap, facts: &Facts, limits: &Limits) -> Decision {
     };
     if !map.steering.paused {
         run.lose_the_silent();
+        run.revert_moves_to_lost_replicas(map);
         run.advance_moves();
+        run.replace_lost_meta_voter(map);
         run.replace_hurt(map);
         run.begin_moves();
     }
@@ -219,19 +234,10 @@ impl Run<'_> {
         }
     }
 
-    /// Whether an auction of the shard must not be disturbed now.
-    fn hot(&self, shard: ShardId) -> bool {
-        let closes = self.facts.groups.get(&shard).and_then(|group| group.closes_in_ms);
-        closes.is_some_and(|in_ms| in_ms <= self.limits.hot_ms)
-    }
-
     /// Whether `voters` would have a majority among nodes that answer.
     fn majority_alive(&self, shard: ShardId, voters: &BTreeSet<ReplicaId>) -> bool {
-        let opens = |replica: &&ReplicaId| {
-            let here = |seats: &BTreeMap<ShardId, ReplicaId>| seats.get(&shard) == Some(*replica);
-            self.facts.seats.values().any(here)
-        };
-        voters.iter().filter(opens).count() * 2 > voters.len()
+        let open = voters.iter().filter(|replica| self.is_open(shard, **replica));
+        open.count() * 2 > voters.len()
     }
 
     /// Nodes that no look reached for too long are lost, if the others can carry their shards.
@@ -320,13 +326,13 @@ impl Run<'_> {
         }
     }
 
-    /// A replica that has no place in the group loses it: at once if it only follows, else when nobody is disturbed by it.
+    /// A replica that has no place in the group is removed. Only a running voter waits for a quiet moment.
     fn send_away(&mut self, shard: ShardId, group: &GroupFacts, replica: ReplicaId, keep: bool) {
         let mut left = group.voting();
         let votes = left.remove(&replica);
         let seats = self.facts.seats.get(&group.leader);
         let leads = seats.and_then(|seats| seats.get(&shard)) == Some(&replica);
-        if votes && self.hot(shard) {
+        if votes && self.is_open(shard, replica) && self.defers_move(shard, false) {
             self.wait(shard, CLOSES_SOON);
         } else if leads {
             let mut placed = self.map.replicas_of(shard).iter().map(|placed| placed.0);
@@ -354,7 +360,7 @@ impl Run<'_> {
             // Another that drains would hand it back at once.
             let to = others.find(|node| self.map.share(*node) > 0 && self.facts.alive(*node));
             let why = match to {
-                _ if self.hot(*shard) && !forced => CLOSES_SOON,
+                _ if self.awaits_quiet(*shard) && !forced => CLOSES_SOON,
                 Some(to) => {
                     self.work(*shard, Work::HandOver(Some(to)));
                     continue;

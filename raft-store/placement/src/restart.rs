@@ -34,11 +34,10 @@ pub fn may_stop(map: &ClusterMap, facts: &Facts, limits: &Limits, node: NodeId) 
             );
             return Err(Refusal::NotWhole(shard, why));
         }
-        if group.leader == node {
-            may_hand_over(shard, group, limits)?;
-        }
     }
-    Ok(())
+    // Checked last, because a rolling restart responds to `ClosesSoon` by transferring leadership.
+    let mut led = facts.groups.iter().filter(|(_, group)| group.leader == node);
+    led.try_for_each(|(shard, group)| may_hand_over(*shard, group, limits))
 }
 
 /// Whether a shard's leadership may go elsewhere now.

@@ -112,6 +112,13 @@ pub struct Move {
     pub began_ms: u64,
 }
 
+impl Move {
+    /// Whether `node` is the move's source or target.
+    pub(crate) fn involves(&self, node: NodeId) -> bool {
+        [self.from, self.to].iter().flatten().any(|end| end.0 == node)
+    }
+}
+
 /// A move that is over.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Ended {
@@ -212,8 +219,7 @@ impl Steering {
     /// Moves that load a node, as the old place or the new one.
     #[must_use]
     pub fn moves_of(&self, node: NodeId) -> usize {
-        let loads = |m: &&Move| [m.from, m.to].iter().flatten().any(|end| end.0 == node);
-        self.moves.values().filter(loads).count()
+        self.moves.values().filter(|one| one.involves(node)).count()
     }
 
     /// Writes down what was asked for.

@@ -3,7 +3,7 @@
 //! The map names a preferred leader for each shard, spread evenly over the nodes. After a fail-over leaders stand
 //! elsewhere, and would stay there. They go back when the preferred node has lived for a while, its replica has the whole
 //! log, and nobody would notice: a shard in which nothing is to do goes first; one with a live auction only after longer,
-//! never shortly before a timer comes due, and not twice within a good while.
+//! and not twice within a good while. It avoids the time shortly before a timer, but for at most `Options::quiet_wait`.
 //!
 //! Values in, values out. Deliberately absent: the hand-over itself.
 
@@ -17,8 +17,10 @@ pub(crate) struct Options {
     pub(crate) settled: u64,
     /// … and for a shard with something to do, for so long.
     pub(crate) settled_live: u64,
-    /// A live shard moves only if its next timer is due no sooner.
+    /// A live shard waits while its next timer is due sooner than this.
     pub(crate) margin: u64,
+    /// Longest such wait, for a shard that always has a timer coming up.
+    pub(crate) quiet_wait: u64,
     /// Between two moves of one node's leaderships.
     pub(crate) apart: u64,
     /// Between two moves of the same shard. One that didn't succeed (it is led here still, in the same term) is tried
@@ -32,6 +34,7 @@ impl Default for Options {
             settled: 10_000,
             settled_live: 60_000,
             margin: 30_000,
+            quiet_wait: 300_000,
             apart: 100,
             mute: 300_000,
         }
@@ -57,6 +60,8 @@ pub(crate) struct Balance {
     last: Option<u64>,
     /// When, and from which term.
     moved: BTreeMap<ShardId, (u64, u64)>,
+    /// When, and in which term, a timer first kept each shard from returning.
+    deferred: BTreeMap<ShardId, (u64, u64)>,
 }
 
 impl Balance {
@@ -79,7 +84,8 @@ impl Balance {
             let mute = if *term == stray.term { o.settled } else { o.mute };
             now < at + mute
         });
-        let goes = lived && calm && apart && stray.matched && !muted;
+        let ready = lived && stray.matched && !muted;
+        let goes = ready && (calm || self.defer(now, shard, stray.term) >= o.quiet_wait) && apart;
         if goes {
             self.last = Some(now);
             self.moved.insert(shard, (now, stray.term));
@@ -87,6 +93,15 @@ impl Balance {
             self.moved.retain(|_, (at, _)| now < *at + o.mute);
         }
         goes
+    }
+
+    /// Records that a timer holds the shard back, and returns the time since that first happened in this term.
+    fn defer(&mut self, now: u64, shard: ShardId, term: u64) -> u64 {
+        let first = self.deferred.entry(shard).or_insert((now, term));
+        if first.1 != term {
+            *first = (now, term);
+        }
+        now.saturating_sub(first.0)
     }
 }
 
@@ -121,6 +136,22 @@ mod tests {
                 goes,
                 "{name}"
             );
+        }
+    }
+
+    #[test]
+    fn a_shard_that_always_has_a_close_coming_up_returns_after_a_bounded_wait() {
+        let (options, mut balance) = (Options::default(), Balance::default());
+        for (now, term, goes) in [
+            (60_000, 1, false),
+            (359_999, 1, false),
+            (360_000, 1, true),
+            (900_000, 3, false),
+            (1_200_000, 3, true),
+        ] {
+            let live = Some(5_000);
+            let stray = Stray { term, live, ..IDLE };
+            assert_eq!(balance.may_go(now, &options, ShardId(1), stray), goes, "at {now}");
         }
     }
 

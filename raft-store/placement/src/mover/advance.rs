@@ -98,7 +98,7 @@ impl Run<'_> {
 
     /// Leadership goes to another node, unless that would disturb somebody.
     fn give_away(&mut self, shard: ShardId, one: &Move, to: Option<NodeId>) {
-        if self.hot(shard) && one.forced.is_none() {
+        if self.defers_move(shard, one.forced.is_some()) {
             self.wait(shard, CLOSES_SOON);
         } else {
             self.work(shard, Work::HandOver(to));
@@ -113,7 +113,8 @@ impl Run<'_> {
             return;
         };
         // Shard 0's old voter goes on following it, as every node does: also one that leaves, until it has given all away.
-        let keep = shard == ShardId::META;
+        // A node that has rejoined follows it with a fresh replica instead.
+        let keep = shard == ShardId::META && !self.map.steering.watchers.contains_key(&node);
         let gone = if keep {
             !group.votes(replica)
         } else {
@@ -140,6 +141,8 @@ impl Run<'_> {
 
     /// Work that changes who votes: only if a majority of the then voters answers, and nobody is disturbed.
     fn change(&mut self, shard: ShardId, one: &Move, then: &BTreeSet<ReplicaId>, work: Work) {
+        // A voter that is down only raises the quorum, so removing it is a repair.
+        let removes_failed = matches!(work, Work::Remove { replica, .. } if !self.is_open(shard, replica));
         if !self.majority_alive(shard, then) {
             self.wait(shard, "a majority of the new members to answer");
             if one.to.is_none() && !one.back && self.has_hurt(shard, then) {
@@ -152,7 +155,7 @@ impl Run<'_> {
                     shard.0, one.id
                 ));
             }
-        } else if self.hot(shard) && one.forced.is_none() {
+        } else if !removes_failed && self.defers_move(shard, one.forced.is_some()) {
             self.wait(shard, CLOSES_SOON);
         } else {
             self.work(shard, work);
@@ -260,6 +263,7 @@ fn swap(map: &mut ClusterMap, shard: ShardId, one: &Move) {
         .sort_by_key(|replica| goal.iter().position(|node| *node == replica.0).unwrap_or(usize::MAX));
     if shard == ShardId::META
         && let Some(to) = one.to
+        && map.steering.watchers.get(&to.0) == Some(&to.1)
     {
         map.steering.watchers.remove(&to.0);
     }

@@ -8,7 +8,9 @@ use crate::{
 
 impl Run<'_> {
     pub(super) fn begin_moves(&mut self) {
-        let shards: Vec<ShardId> = self.map.steering.goal.keys().copied().collect();
+        let mut shards: Vec<ShardId> = self.map.steering.goal.keys().copied().collect();
+        // Repairs take the free move slots first.
+        shards.sort_by_cached_key(|shard| !self.needs_repair(*shard));
         for shard in shards {
             if self.map.steering.moves.contains_key(&shard) {
                 continue;
@@ -69,12 +71,12 @@ impl Run<'_> {
                 return;
             }
         }
-        let busy = [from, to].into_iter().flatten().find(|node| self.loaded(*node));
+        let busy = [from, to].into_iter().flatten().find(|node| self.loaded(shard, *node));
         if let Some(node) = busy {
             self.wait(shard, format!("moves of node {}", node.0));
             return;
         }
-        if self.hot(shard) && forced.is_none() {
+        if self.defers_move(shard, forced.is_some()) {
             self.wait(shard, CLOSES_SOON);
             return;
         }
@@ -87,7 +89,7 @@ impl Run<'_> {
         self.insert(shard, from, to, forced, why);
     }
 
-    fn insert(
+    pub(super) fn insert(
         &mut self,
         shard: ShardId,
         from: Option<(NodeId, ReplicaId)>,
@@ -131,7 +133,7 @@ impl Run<'_> {
             };
             let group = self.facts.groups.get(shard);
             let ready = group.is_some_and(|group| !group.is_changing() && group.votes(hurt.1));
-            if ready && !self.loaded(hurt.0) && !self.map.steering.moves.contains_key(shard) {
+            if ready && !self.loaded(*shard, hurt.0) && !self.map.steering.moves.contains_key(shard) {
                 let fresh = self.map.next_replica();
                 let why = "its replica is hurt".to_owned();
                 self.insert(*shard, Some(hurt), Some((hurt.0, fresh)), None, why);
@@ -146,8 +148,16 @@ impl Run<'_> {
         told && open != Some(&replica)
     }
 
-    /// A node that is gone isn't loaded by losing replicas: it does no work for it.
-    fn loaded(&self, node: NodeId) -> bool {
-        self.facts.alive(node) && self.map.steering.moves_of(node) >= self.limits.per_node
+    /// Whether the node has no free slot for a move of `shard`. A node that is down does no work for its moves, and a
+    /// move that is waiting for a quiet moment does not hold its slot against a repair.
+    pub(super) fn loaded(&self, shard: ShardId, node: NodeId) -> bool {
+        let steering = &self.map.steering;
+        let mut moves = steering.moves_of(node);
+        if self.needs_repair(shard) {
+            let waiting = self.out.waits.iter().filter(|(_, why)| *why == CLOSES_SOON);
+            let waiting = waiting.filter_map(|(other, _)| steering.moves.get(other));
+            moves -= waiting.filter(|other| other.involves(node)).count();
+        }
+        self.facts.alive(node) && moves >= self.limits.per_node
     }
 }

@@ -8,6 +8,8 @@
 //! `RUSHROOM_SEEDS=<n>` runs more. A seed that fails is run alone by `RUSHROOM_SEED=<n> cargo test -p placement mover`.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod busy;
+mod rejoin;
 mod tables;
 
 use super::*;
@@ -145,7 +147,9 @@ impl World {
             return;
         }
         host.knows = self.map.steering.version;
-        let wants: BTreeMap<ShardId, ReplicaId> = self.map.seats_on(id).collect();
+        let mut wants: BTreeMap<ShardId, ReplicaId> = self.map.seats_on(id).collect();
+        // A node that has rejoined runs its fresh meta replica while the map still has the lost voter.
+        wants.extend(self.map.newest_meta_replica(id).map(|replica| (ShardId::META, replica)));
         for (shard, replica) in std::mem::take(&mut host.seats) {
             if wants.get(&shard) == Some(&replica) {
                 host.seats.insert(shard, replica);
@@ -231,6 +235,7 @@ impl World {
             knows: up.clone().map(|(n, h)| (*n, h.knows)).collect(),
             seats: up.map(|(n, h)| (*n, h.seats.clone())).collect(),
             groups,
+            quiet_waits: QuietWaits::default(),
         };
         let changes = self.groups.iter().map(|(s, g)| (*s, g.changes)).collect();
         self.looks.push((self.map.clone(), facts, changes));
@@ -524,6 +529,10 @@ fn run(seed: u64) -> [usize; 3] {
     for _ in 0..400 {
         world.event();
     }
+    settle_and_check(world)
+}
+
+fn settle_and_check(mut world: World) -> [usize; 3] {
     world.settle();
     let map = &world.map;
     assert!(
