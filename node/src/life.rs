@@ -50,10 +50,39 @@ impl Life {
     }
 }
 
+/// The error with which a node exits after its shard store stopped for the reason `why`.
+pub(crate) fn exit_error(why: &str, disk_failed: bool) -> anyhow::Error {
+    if why.contains(raft_store::DIVERGED) {
+        anyhow::anyhow!(
+            "replicas computed different states from the same log ({why}). The cause is a bug, faulty memory or builds that \
+             disagree. Halt any upgrade, keep this data directory and replace the node: see RushroomStateDiverged in \
+             docs/operations/runbooks.md"
+        )
+    } else if disk_failed {
+        anyhow::anyhow!("the disk failed: {why}")
+    } else {
+        anyhow::anyhow!("the shard store stopped: {why}")
+    }
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+
+    #[test]
+    fn the_exit_error_blames_the_disk_only_when_it_failed() {
+        let diverged = format!("shard 3: {}: at index 7", raft_store::DIVERGED);
+        for (why, disk_failed, cause) in [
+            (diverged.as_str(), false, "replicas computed different states"),
+            ("no fsync", true, "the disk failed: "),
+            ("shard 3: panicked", false, "the shard store stopped: "),
+        ] {
+            let error = exit_error(why, disk_failed).to_string();
+            assert!(error.starts_with(cause) && error.contains(why), "{error}");
+            assert_eq!(error.contains("disk"), disk_failed, "{error}");
+        }
+    }
 
     #[test]
     fn the_next_life_tells_how_the_last_one_ended() {

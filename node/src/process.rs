@@ -10,14 +10,17 @@
 
 use crate::admin::AdminService;
 use crate::config::{Config, PaymentsProvider, listed, operators};
+use crate::departed::DepartedNodes;
 use crate::grpc::{ChatsService, Clocks, ClusterService, Limits, Local, Peers, ShardsService};
 use crate::life::Life;
 use crate::listen::{allow_files, listen};
+use crate::readiness::Readiness;
+use crate::settings_monitor::SettingsMonitor;
 use crate::tls::{self, GateLayer, Incoming, Tls};
 use crate::wiring::{
     self, AdminPort, Archivist, ChatPort, HostShards, MapPort, RecordingPort, Roles, ShardPort, StreamPort,
 };
-use crate::{health, metrics, objects, secrets};
+use crate::{health, metrics, objects, permissions, secrets};
 use anyhow::{Context as _, Result};
 use archive::{Archive, Journal};
 use placement::{ClusterMap, NodeId};
@@ -59,6 +62,7 @@ struct Node {
     host: Host,
     media: Media,
     edge: Edge,
+    settings: Arc<SettingsMonitor>,
     grpc_stop: oneshot::Sender<()>,
     /// Loops that live as long as the node; aborted with it.
     loops: JoinSet<()>,
@@ -71,6 +75,10 @@ pub(crate) async fn run(
     read: impl Fn() -> Result<Config> + Send + Sync + 'static,
 ) -> Result<()> {
     let mut stop = Stop::listen()?;
+    for warning in config.warnings() {
+        tracing::warn!("{warning}");
+    }
+    permissions::set_node_umask(&config);
     allow_files();
     let recorder = metrics::install(config.node_id)?;
     let http = listen("http.listen", config.http_listen, config.listen_backlog)?;
@@ -82,8 +90,16 @@ pub(crate) async fn run(
     // Not before the folder is known to be ours.
     let (life, before) = Life::begin(&config.node_dir);
     metrics::last_end(before);
-    let secrets = secrets::follow(node.edge.clone(), config.clone(), file, read);
-    node.loops.spawn(secrets);
+    permissions::restrict_data_directory(&config);
+    let (edge, settings) = (node.edge.clone(), node.settings.clone());
+    settings.set_secrets(&secrets::of(&config)?);
+    node.loops.spawn(settings.clone().run(node.host.clone()));
+    let replace_secrets = move |secrets: &[router::Secret]| {
+        edge.replace_secrets(secrets);
+        settings.set_secrets(secrets);
+    };
+    node.loops
+        .spawn(secrets::follow(replace_secrets, config.clone(), file, read));
     let upkeep = recorder.clone();
     node.loops.spawn(async move {
         // Histograms keep raw samples until someone renders them; this bounds them when nobody does.
@@ -93,22 +109,9 @@ pub(crate) async fn run(
             upkeep.run_upkeep();
         }
     });
-    let host = node.host.clone();
-    let (unfit, edge) = (host.unfit(), node.edge.clone());
-    let state = Arc::new(move || {
-        let unfit = unfit.borrow();
-        let says = |grave: bool| {
-            unfit
-                .iter()
-                .filter(move |why| why.is_grave() == grave)
-                .map(|why| why.says().to_owned())
-        };
-        let leaderless = (!host.ready()).then(|| "a shard of this node knows no leader yet".to_owned());
-        health::State {
-            reasons: leaderless.into_iter().chain(says(true)).collect(),
-            warnings: says(false).chain(edge.ails()).collect(),
-        }
-    });
+    let readiness = Readiness::new(node.host.clone(), node.edge.clone(), node.settings.clone());
+    node.loops.spawn(readiness.clone().sample());
+    let state = Arc::new(move || readiness.state());
     let host = node.host.clone();
     let measure = Arc::new(move || host.measure());
     let serving = tokio::spawn({
@@ -122,11 +125,12 @@ pub(crate) async fn run(
         why = node.host.failed() => Some(why),
     };
     let limit = Duration::from_millis(config.node_drain_ms);
+    let host = node.host.clone();
     let drained = tokio::time::timeout(limit, drain(node, limit)).await;
     tracing::info!(in_time = drained.is_ok(), "stopped");
     serving.abort();
     life.end(failed.as_deref());
-    failed.map_or(Ok(()), |why| Err(anyhow::anyhow!("the disk failed: {why}")))
+    failed.map_or(Ok(()), |why| Err(crate::life::exit_error(&why, host.disk_failed())))
 }
 
 /// What a node can do without.
@@ -148,8 +152,8 @@ impl Beside {
             url => Commons::open(url).map_err(|why| anyhow::anyhow!("redis.url: {why}"))?,
         };
         let archive = match config.archive_url.as_str() {
-            "" => Archive::embedded(&config.node_dir.join("archive")),
-            url => Archive::cql(url),
+            "" => Archive::embedded_with_cache(&config.node_dir.join("archive"), config.archive_cache_bytes as usize),
+            url => Archive::cql_with_cache(url, config.archive_cql_cache_bytes as usize),
         };
         let dir = std::path::absolute(&config.node_dir).context("node.dir")?;
         let own = dir.join("items");
@@ -204,9 +208,11 @@ fn another_leads(desks: ChatPort, clocks: Arc<Clocks>) -> impl Fn() + Send {
 async fn build(config: &Config, grpc: TcpListener) -> Result<Node> {
     let (me, limits) = (NodeId(config.node_id), limits(config));
     let tls = open_tls(config)?;
-    let dial = dial(tls.clone());
+    let departed = DepartedNodes::default();
+    let dial = departed.dial(tls.clone());
     let host = open_host(config, tls.as_ref(), dial.clone()).await?;
     let map = host.map();
+    departed.follow(map.clone());
     let local: Arc<dyn Local> = Arc::new(HostShards(host.clone()));
     let clocks = Arc::new(Clocks::new(limits.hold));
     let peers = Peers::start(me, limits, dial, clocks.clone(), map.clone());
@@ -227,14 +233,8 @@ async fn build(config: &Config, grpc: TcpListener) -> Result<Node> {
     let streams = StreamPort::new(media.clone(), shards.clone(), map.clone());
     let beside = Beside::open(config)?;
     let chats = chats(config, &shards, &beside, map.clone());
-    let admin = Arc::new(AdminPort {
-        demo: config.demo_enabled,
-        host: host.clone(),
-        media: media.clone(),
-        shards: shards.clone(),
-        map: map.clone(),
-        peers: peers.clone(),
-    });
+    let admin = admin_port(config, &host, &media, &shards);
+    let settings = admin.settings.clone();
 
     let mut loops = JoinSet::new();
     loops.spawn(roles.follow(host.clone(), another_leads(chats.clone(), clocks.clone())));
@@ -242,6 +242,7 @@ async fn build(config: &Config, grpc: TcpListener) -> Result<Node> {
     loops.spawn(wiring::follow_peers(map.clone(), peers, living));
     loops.spawn(streams.clone().tell_all(heard));
     loops.spawn(streams.clone().follow_all());
+    loops.spawn(chats.clone().evict_idle(config.chat_cache_bytes as usize));
     loops.spawn(wiring::speak_for_orphans(host.clone(), streams.clone()));
     loops.spawn(Archivist::new(me, host.clone(), beside.archive.clone()).run());
     loops.spawn(wiring::note_deeds(map.clone(), beside.journal.clone()));
@@ -266,8 +267,21 @@ async fn build(config: &Config, grpc: TcpListener) -> Result<Node> {
         host,
         media,
         edge: Edge::new(edge_options(config)?, ports),
+        settings,
         grpc_stop,
         loops,
+    })
+}
+
+fn admin_port(config: &Config, host: &Host, media: &Media, shards: &ShardPort) -> Arc<AdminPort> {
+    Arc::new(AdminPort {
+        demo: config.demo_enabled,
+        host: host.clone(),
+        media: media.clone(),
+        shards: shards.clone(),
+        map: host.map(),
+        peers: shards.peers.clone(),
+        settings: SettingsMonitor::new(config, host, shards.peers.clone()),
     })
 }
 
@@ -319,6 +333,7 @@ fn upkeep(
 async fn open_host(config: &Config, tls: Option<&Tls>, dial: Dial) -> Result<Host> {
     let joined = crate::join::joined(config, tls).await?;
     let host = Host::open(host_options(config, joined, dial)).await;
+    let host = host.map_err(|error| crate::reset::with_remedy(error, config));
     host.context("opening node.dir")
 }
 
@@ -377,19 +392,12 @@ fn grpc_server(
 /// The node's certificates, if it has any: they must be good before anything starts.
 fn open_tls(config: &Config) -> Result<Option<Tls>> {
     if config.tls_cert.is_empty() {
-        if !config.grpc_listen.ip().is_loopback() {
-            tracing::warn!("nodes talk in the clear beyond loopback: whoever reaches this port can be any of them");
-        }
         return Ok(None);
     }
     let [ca, cert, key] = [&config.tls_ca, &config.tls_cert, &config.tls_key].map(PathBuf::from);
     Ok(Some(
         Tls::open(ca, cert, key, Some(config.node_id)).context("reading tls.*")?,
     ))
-}
-
-fn dial(tls: Option<Tls>) -> Dial {
-    Dial::by(move |node, endpoint| tls::channel(tls.as_ref(), Some(node.0), endpoint))
 }
 
 fn relay_control(tls: Option<Tls>) -> sfu::TonicControl {
@@ -420,6 +428,7 @@ fn host_options(config: &Config, joined: Option<placement::ReplicaId>, dial: Dia
         ..raft_store::Options::default()
     };
     options.moves.dead_after_ms = config.cluster_dead_after_ms;
+    options.moves.quiet_wait_ms = config.cluster_quiet_wait_ms;
     options.wal.segment_bytes = config.log_segment_bytes;
     options.wal.low_water_bytes = config.log_low_water_bytes;
     options.stall.after = Duration::from_millis(config.log_stall_ms);
@@ -431,6 +440,8 @@ fn host_options(config: &Config, joined: Option<placement::ReplicaId>, dial: Dia
     options.raft.snapshot_bytes = config.raft_snapshot_after_bytes;
     options.raft.snapshot_age = Duration::from_secs(config.raft_snapshot_after_s);
     options.raft.cold_after = Duration::from_millis(config.raft_cold_after_ms);
+    options.raft.cold_cache_bytes = config.raft_cold_cache_bytes;
+    options.raft.log_memory_bytes = config.raft_log_memory_bytes;
     options.raft.rest_after = Duration::from_millis(config.raft_rest_after_ms);
     options.clock.hold_ms = config.clock_hold_ms;
     options.clock.step_ms = config.clock_step_ms;
@@ -498,6 +509,7 @@ fn edge_options(config: &Config) -> Result<router::Options> {
         reads_per_s: config.limits_reads_per_s,
         address_sockets_max: config.limits_address_sockets as usize,
         line_ms: config.limits_line_ms,
+        cache_bytes: config.http_cache_bytes as usize,
         ice_servers: router::IceServers {
             urls: config.turn_urls.0.clone(),
             secret: config.turn_secret.clone(),

@@ -11,6 +11,7 @@
 //!
 //! Deliberately absent: routing to other nodes (`router`).
 
+mod admission;
 mod care;
 mod face;
 mod open;
@@ -75,6 +76,7 @@ pub(crate) struct Seat {
 struct Inner {
     options: Options,
     ground: Ground,
+    admission: Mutex<admission::AdmissionState>,
     /// What recovery found of groups that aren't open yet.
     found: Mutex<HashMap<u32, Found>>,
     seats: RwLock<BTreeMap<ShardId, Arc<Seat>>>,
@@ -217,7 +219,9 @@ impl Host {
         let map = self.inner.map.borrow().clone();
         let seats = self.inner.seats.read();
         let led = |shard| seats.get(&shard).is_some_and(|seat| seat.group.led().leader.is_some());
-        map.epoch > 0
+        // A new or rebuilt node first replays maps from before it was admitted.
+        let admitted = |meta: &Arc<Seat>| meta.group.id <= map.replica_ids;
+        seats.get(&ShardId::META).is_some_and(admitted)
             && map
                 .shards_on(self.node())
                 .all(|(shard, _)| led(shard) || map.is_sealed(shard))
@@ -442,6 +446,12 @@ impl Host {
             failed = wal.wait_for(Option::is_some) => why(failed),
             failed = groups.wait_for(Option::is_some) => why(failed),
         }
+    }
+
+    /// Whether a write to the WAL has failed.
+    #[must_use]
+    pub fn disk_failed(&self) -> bool {
+        self.inner.ground.wal.failed().borrow().is_some()
     }
 
     /// Hands leaderships over, then stops all groups and the log.

@@ -55,6 +55,10 @@ pub(super) async fn take_seats(inner: &Arc<Inner>, map: &ClusterMap) -> Result<(
             // A map of before, read again after a restart; or a move that went back: a newer one is on its way.
             continue;
         }
+        if inner.was_lost(shard, replica) {
+            // The mover sees that it stays closed, and replaces it.
+            continue;
+        }
         let hurt = inner.hurt(shard, replica);
         if let Some(why) = hurt {
             // The others of this node lost nothing; this one comes back when the map gives it a fresh id.
@@ -65,7 +69,7 @@ pub(super) async fn take_seats(inner: &Arc<Inner>, map: &ClusterMap) -> Result<(
             Ok(_) => {}
             Err(NotOpened::Failed(why)) => return Err(why),
             Err(NotOpened::Hurt(why, found)) => {
-                tracing::error!(shard = shard.0, replica = replica.0, %why, "a replica is hurt by damage to its settled auctions and stays shut");
+                tracing::error!(shard = shard.0, replica = replica.0, %why, "a replica's stored data is missing or corrupt; it stays closed until it is rebuilt from its peers");
                 inner.found.lock().extend(found.map(|found| (shard.0, found)));
             }
         }
@@ -109,7 +113,7 @@ pub(super) async fn shut_hurt(inner: &Arc<Inner>) {
     for seat in inner.seats() {
         let group = &seat.group;
         let Some(why) = group.replica.hurt.get() else { continue };
-        tracing::error!(shard = group.shard.0, replica = group.id, %why, "a replica is hurt by damage to its settled auctions and is shut");
+        tracing::error!(shard = group.shard.0, replica = group.id, %why, "a replica's stored data is corrupt; it is closed until it is rebuilt from its peers");
         stop_seat(inner, &seat).await;
         let left = group.log.leave(group.id).hurt_by(why);
         inner.found.lock().insert(group.shard.0, left);
@@ -183,9 +187,18 @@ impl Here for Own {
 
 impl Inner {
     /// Why a replica must not be opened with what lies in the log.
-    fn hurt(&self, shard: ShardId, replica: ReplicaId) -> Option<String> {
+    pub(super) fn hurt(&self, shard: ShardId, replica: ReplicaId) -> Option<String> {
         let found = self.found.lock();
         found.get(&shard.0)?.hurt(replica.0).map(str::to_owned)
+    }
+
+    /// Whether a replica belongs to a previous data directory of this node, and so may have voted or acknowledged there.
+    ///
+    /// Replica ids only increase, and a directory gets its meta replica first. So any lower id without a log here is older
+    /// than the directory.
+    fn was_lost(&self, shard: ShardId, replica: ReplicaId) -> bool {
+        let older = |meta: Arc<Seat>| replica.0 < meta.group.id;
+        self.born(shard) != Some(replica) && self.seat(ShardId::META).is_none_or(older)
     }
 
     /// The replica whose log lies here, closed.
@@ -212,6 +225,8 @@ impl Inner {
 
     fn looked(&self) -> Looked {
         let me = self.options.node;
+        // Read before the seats: the mover takes a replica that is missing at the current version for lost.
+        let version = self.seated.load(Ordering::Acquire);
         let seats = self.seats();
         let led = seats.iter().filter_map(|seat| {
             let led = seat.group.as_led(me, closes_in(seat))?;
@@ -226,7 +241,7 @@ impl Inner {
         drop(found);
         Looked {
             closed,
-            version: self.seated.load(Ordering::Acquire),
+            version,
             led: led.collect(),
             newest: versions::NEWEST,
             build: versions::BUILD.into(),
