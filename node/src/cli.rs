@@ -28,11 +28,11 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run one node; or make the certificates by which nodes know each other.
+    /// Run one node, reset its data, or issue certificates.
     #[command(args_conflicts_with_subcommands = true)]
     Node {
         #[command(subcommand)]
-        issue: Option<Issue>,
+        what: Option<NodeCommand>,
         #[command(flatten)]
         settings: Settings,
         /// End hard when the process with this id is no longer the parent (a demo's children).
@@ -63,8 +63,16 @@ enum Command {
 }
 
 #[derive(Subcommand)]
+enum NodeCommand {
+    #[command(flatten)]
+    Issue(Issue),
+    /// Set a stopped node's corrupt Raft data aside. At its next start, the node is rebuilt from the other replicas.
+    Reset(Settings),
+}
+
+#[derive(Subcommand)]
 enum ConfigCommand {
-    /// Read all settings, tell every fault, start nothing.
+    /// Check the settings and the files that they name; print all errors and warnings.
     Check(Settings),
     /// Print a file with every setting at its default.
     Default,
@@ -87,7 +95,13 @@ struct Settings {
 pub(crate) fn run() -> Result<ExitCode> {
     client::tls::ready();
     match Cli::parse().command {
-        Command::Node { issue: Some(what), .. } => say(&tls::issue::issue(&what)?),
+        Command::Node { what: Some(what), .. } => match what {
+            NodeCommand::Issue(what) => say(&tls::issue::issue(&what)?),
+            NodeCommand::Reset(settings) => match read(&settings)? {
+                Some(config) => say(&crate::reset::run(&config)?),
+                None => Ok(ExitCode::FAILURE),
+            },
+        },
         Command::Node { settings, die_with, .. } => run_node(settings, die_with),
         Command::Demo(demo) => {
             telemetry::lines(
@@ -105,13 +119,28 @@ pub(crate) fn run() -> Result<ExitCode> {
         Command::Openapi => say(&(router::openapi() + "\n")),
         Command::Asyncapi => say(&(router::asyncapi() + "\n")),
         Command::Config { what } => match what {
-            ConfigCommand::Check(settings) => Ok(match read(&settings)? {
-                Some(_) => say("settings are good\n")?,
-                None => ExitCode::FAILURE,
-            }),
+            ConfigCommand::Check(settings) => check_config(&settings),
             ConfigCommand::Default => say(&config::default_file()),
             ConfigCommand::Doc => say(&config::doc()),
         },
+    }
+}
+
+fn check_config(settings: &Settings) -> Result<ExitCode> {
+    let Some(config) = read(settings)? else {
+        return Ok(ExitCode::FAILURE);
+    };
+    let (errors, warnings) = (config::preflight(&config)?, config.warnings());
+    for error in &errors {
+        complain(&error.to_string());
+    }
+    for warning in &warnings {
+        complain(&format!("warning: {warning}"));
+    }
+    match (errors.is_empty(), warnings.is_empty()) {
+        (false, _) => Ok(ExitCode::FAILURE),
+        (true, false) => say("settings are valid, with warnings\n"),
+        (true, true) => say("settings are good\n"),
     }
 }
 

@@ -38,6 +38,10 @@ pub(crate) async fn joined(config: &Config, tls: Option<&Tls>) -> Result<Option<
                 .with_context(|| format!("reading {}", path.display()))?;
             return Ok(Some(ReplicaId(id)));
         }
+        // An initial member that has data, and names a peer in case it loses that data.
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound && path.with_file_name("format").exists() => {
+            return Ok(None);
+        }
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
         Err(error) => return Err(error).with_context(|| format!("reading {}", path.display())),
     }
@@ -52,16 +56,36 @@ pub(crate) async fn joined(config: &Config, tls: Option<&Tls>) -> Result<Option<
 async fn ask(config: &Config, tls: Option<&Tls>) -> Result<ReplicaId> {
     let me = config.own_row().context("this node has no address")?;
     let id = me.id;
-    let map = change(&config.cluster_join, tls, Change::Join(me.to_proto()), id).await?;
-    let replica = map.steering.watchers.get(&id).copied();
-    replica.context("the map doesn't know this node")
+    match change(&config.cluster_join, tls, Change::Join(me.to_proto()), id).await {
+        Ok(map) => map.newest_meta_replica(id).context("the map doesn't know this node"),
+        // The id has replicas, but this directory has none. The cluster refuses again if a node with that id is running.
+        Err(error)
+            if error
+                .downcast_ref()
+                .is_some_and(|Refused(refusal)| refusal.code == "taken") =>
+        {
+            let channel = connect(&config.cluster_join, tls).await?;
+            raft_store::request_rejoin(channel, &me)
+                .await
+                .map_err(anyhow::Error::msg)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("refused [{}]: {}", .0.code, .0.why)]
+struct Refused(pb::Refused);
+
+async fn connect(address: &str, tls: Option<&Tls>) -> Result<tonic::transport::Channel> {
+    let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{address}"))?;
+    let endpoint = endpoint.connect_timeout(PATIENCE).timeout(PATIENCE);
+    Ok(tls::connect(tls, &endpoint).await?)
 }
 
 /// Has the node at `address` make a change that node `me` may ask for, and gives the map that came of it.
 async fn change(address: &str, tls: Option<&Tls>, change: Change, me: NodeId) -> Result<ClusterMap> {
-    let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{address}"))?;
-    let endpoint = endpoint.connect_timeout(PATIENCE).timeout(PATIENCE);
-    let channel = tls::connect(tls, &endpoint).await?;
+    let channel = connect(address, tls).await?;
     let request = pb::ChangeRequest {
         change: Some(change),
         who: format!("node {}", me.0),
@@ -73,7 +97,7 @@ async fn change(address: &str, tls: Option<&Tls>, change: Change, me: NodeId) ->
         .map_err(|status| anyhow::anyhow!("{}", status.message()))?
         .into_inner();
     if let Some(refused) = reply.refused {
-        bail!("refused [{}]: {}", refused.code, refused.why);
+        bail!(Refused(refused));
     }
     Ok(ClusterMap::from_proto(reply.map.context("an answer without a map")?)?)
 }

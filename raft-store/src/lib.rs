@@ -17,6 +17,7 @@
 //! move where (`placement`'s).
 
 mod behind;
+mod bootstrap;
 pub mod clock;
 pub mod codec;
 mod cold;
@@ -62,7 +63,7 @@ pub use host::{
     Source, SteerError, Unseen, Weighed,
 };
 pub use image::{ImageError, Proven, prove};
-pub use moves::MovesService;
+pub use moves::{MovesService, request_rejoin};
 pub use options::{Options, RaftOptions};
 pub use port::{Leadership, Log, ProposeError};
 pub use server::RaftService;

@@ -10,6 +10,11 @@
 //!
 //! Deliberately absent: trust. Who may connect is the listener's business, and nothing here acts without a majority.
 
+mod admission;
+
+pub(crate) use admission::Admission;
+pub use admission::request_rejoin;
+
 use crate::{
     codec::{BadWire, Wire},
     membership::Led,
@@ -84,7 +89,11 @@ impl Crew {
             return Some(self.here.look());
         }
         let mut client = self.client(node).ok()?;
-        let answer = client.look(Request::new(pb::LookRequest {}));
+        let answer = client.look(Request::new(pb::LookRequest {
+            target: node.0,
+            caller: self.me.0,
+            caller_grpc: self.peers.address_of(self.me).unwrap_or_default(),
+        }));
         let answer = tokio::time::timeout(LOOK_PATIENCE, answer).await.ok()?.ok()?;
         looked_from(node, answer.into_inner()).ok()
     }
@@ -147,12 +156,24 @@ impl Crew {
 #[derive(Clone)]
 pub struct MovesService {
     pub(crate) here: Arc<dyn Here>,
+    pub(crate) admission: Arc<dyn Admission>,
 }
 
 #[tonic::async_trait]
 impl Moves for MovesService {
-    async fn look(&self, _: Request<pb::LookRequest>) -> Result<Response<pb::LookReply>, Status> {
+    async fn look(&self, request: Request<pb::LookRequest>) -> Result<Response<pb::LookReply>, Status> {
+        self.admission.check_member(request.into_inner())?;
         Ok(Response::new(looked_to(&self.here.look())))
+    }
+
+    async fn identify(&self, request: Request<pb::IdentifyRequest>) -> Result<Response<pb::IdentifyReply>, Status> {
+        admission::serve_identify(&*self.admission, request.get_ref()).map(Response::new)
+    }
+
+    async fn rejoin(&self, request: Request<pb::RejoinRequest>) -> Result<Response<pb::RejoinReply>, Status> {
+        admission::serve_rejoin(&*self.admission, request)
+            .await
+            .map(Response::new)
     }
 
     async fn r#do(&self, request: Request<pb::DoRequest>) -> Result<Response<pb::DoReply>, Status> {

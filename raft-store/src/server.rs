@@ -19,6 +19,7 @@
 //! Deliberately absent: who may connect (the listener's business, in `node`).
 
 mod arrive;
+mod fence;
 
 use crate::{
     dial::Speaker, group::Group, pulse::Pulse, rest::Log, state_machine::StateMachine, types::TypeConfig, wire,
@@ -60,6 +61,7 @@ pub(crate) struct Groups {
     open: Arc<RwLock<HashMap<u32, Arc<Group>>>>,
     closed: CancellationToken,
     arrivals: Arc<arrive::Arrivals>,
+    fence: Arc<fence::Fence>,
 }
 
 impl Groups {
@@ -117,6 +119,7 @@ impl Groups {
 
     /// The replica that is meant.
     pub(crate) fn find(&self, group: u32, replica: u64) -> Result<Arc<Group>, String> {
+        self.check_fence()?;
         match self.of(group) {
             Some(here) if here.id == replica => Ok(here),
             Some(here) => Err(format!("group {group}: replica {} is here, not {replica}", here.id)),
@@ -186,6 +189,7 @@ impl Raft for RaftService {
                 if speaker.is_some_and(|Speaker(node)| node.0 != pulse.node) {
                     return Err(Status::permission_denied("[not_yours] the pulse of another node"));
                 }
+                self.groups.check_fence().map_err(Status::failed_precondition)?;
                 self.pulse.take(pulse);
                 if way.as_ref().is_none_or(|way| way.1 != node) {
                     self.pulse.way(node);

@@ -77,6 +77,8 @@ pub enum Plant {
     HotFirst,
     /// A lane takes in whatever comes, whatever drains.
     RoomForAll,
+    /// An initial member that has lost its disk starts again under its old replica ids.
+    LostReplicaReused,
 }
 
 /// Has every shard of this process make a mistake.

@@ -22,7 +22,7 @@ use crate::{
     group::Group,
     port::Log,
     types::{Answer, Payload},
-    wal::disk::{Disk, DiskFile},
+    wal::disk::{Disk, replace_file},
 };
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId, ShardId};
@@ -157,12 +157,7 @@ pub(crate) fn mark_folder(disk: &impl Disk, dir: &Path, version: u32) -> io::Res
     if version <= 1 {
         return Ok(());
     }
-    let temporary = dir.join("format.tmp");
-    let file = disk.create(&temporary)?;
-    file.write_at(format!("{version}\n").as_bytes(), 0)?;
-    file.sync()?;
-    disk.rename(&temporary, &dir.join("format"))?;
-    disk.sync_dir(dir)
+    replace_file(disk, dir, "format", format!("{version}\n").as_bytes())
 }
 
 /// Logs the cluster version's rules in each shard that is led here and doesn't have them. Runs until it is aborted.

@@ -80,6 +80,10 @@ enum Fault {
     Rot {
         at: usize,
     },
+    /// The machine restarts with an empty disk and its usual config.
+    DiskLoss {
+        at: usize,
+    },
 }
 
 impl Fault {
@@ -101,6 +105,7 @@ impl Fault {
             Fault::SlowDisk { .. } => "slow-disk",
             Fault::BadDisk { .. } => "bad-disk",
             Fault::Rot { .. } => "rot",
+            Fault::DiskLoss { .. } => "disk-loss",
         }
     }
 
@@ -123,6 +128,7 @@ impl Fault {
             | Fault::Depose { at }
             | Fault::Freeze { at }
             | Fault::Stutter { at, .. }
+            | Fault::DiskLoss { at }
             | Fault::BadDisk { at } => at == machine,
             Fault::Blackout => true,
             _ => false,
@@ -141,6 +147,16 @@ struct Going {
     until_ms: u64,
 }
 
+/// The worst case of a lost disk: one initial member falls behind, a second loses its disk, and the third, which holds the
+/// only remaining copy of the newest writes, stays down until after the second has restarted.
+#[derive(Clone, Copy)]
+enum DiskLossPlan {
+    /// Cut a member off at this time, or as soon after it as no other fault is active.
+    Isolate { from_ms: u64 },
+    /// Crash the two other members when the cut ends.
+    Crash { at_ms: u64, lagging: usize },
+}
+
 /// The schedule of a run, made as it goes.
 pub(super) struct Nemesis {
     dice: Dice,
@@ -152,6 +168,8 @@ pub(super) struct Nemesis {
     rots_ms: Option<u64>,
     /// Where something rotted.
     rotten: Option<usize>,
+    /// At most once in a run, and never in a run with rot: a shard tolerates the loss of only one replica.
+    disk_loss: Option<DiskLossPlan>,
     /// Who was deposed, and when it dies.
     deposed: Option<(usize, u64)>,
     done: u64,
@@ -167,10 +185,13 @@ const ROTS_PERCENT: u64 = 40;
 /// Before that is tried, from the beginning of faults on and again.
 const ROTS_AFTER_MS: [u64; 2] = [5_000, 11_000];
 const ROTS_AGAIN_MS: u64 = 300;
+/// The share of the runs without rot in which a disk is lost.
+const DISK_LOSS_PERCENT: u64 = 50;
 
 impl Nemesis {
     pub(super) fn new(mut dice: Dice, pen: Pen, edges: Vec<String>, first_ms: u64) -> Nemesis {
         let rots = dice.chance(ROTS_PERCENT);
+        let loses_disk = !rots && dice.fork(1).chance(DISK_LOSS_PERCENT);
         Nemesis {
             dice,
             pen,
@@ -179,6 +200,7 @@ impl Nemesis {
             going: Vec::new(),
             rots_ms: rots.then_some(first_ms),
             rotten: None,
+            disk_loss: loses_disk.then_some(DiskLossPlan::Isolate { from_ms: first_ms }),
             deposed: None,
             done: 0,
             count: std::collections::BTreeMap::new(),
@@ -195,6 +217,8 @@ impl Nemesis {
         self.next_ms = ms;
         let after = self.dice.between(ROTS_AFTER_MS[0], ROTS_AFTER_MS[1]);
         self.rots_ms = self.rots_ms.map(|_| ms + after);
+        let from_ms = ms + after - ROTS_AFTER_MS[0];
+        self.disk_loss = self.disk_loss.map(|_| DiskLossPlan::Isolate { from_ms });
     }
 
     /// What is due at this moment.
@@ -206,7 +230,7 @@ impl Nemesis {
             let power = self.dice.chance(50);
             self.start(cluster, Fault::Kill { at, power });
         }
-        if now < self.next_ms {
+        if self.lose_disk(cluster) || now < self.next_ms {
             return Ok(());
         }
         self.next_ms = now + self.dice.between(GAP_MS[0], GAP_MS[1]);
@@ -233,8 +257,41 @@ impl Nemesis {
         }
     }
 
+    /// Advances the disk loss plan. Returns true while no other fault may start.
+    fn lose_disk(&mut self, cluster: &mut Cluster) -> bool {
+        let now = cluster.now_ms;
+        let members = cluster.machines[0].start.founders as usize;
+        match self.disk_loss {
+            Some(DiskLossPlan::Isolate { from_ms }) if from_ms <= now => {
+                if self.rests() {
+                    let (lagging, length) = (self.dice.below(members as u64) as usize, self.dice.between(500, 2_000));
+                    self.start_for(cluster, Fault::Cut { at: lagging }, length);
+                    let at_ms = now + length;
+                    self.disk_loss = Some(DiskLossPlan::Crash { at_ms, lagging });
+                }
+                true
+            }
+            Some(DiskLossPlan::Crash { at_ms, lagging }) => {
+                if at_ms <= now {
+                    let [wiped, survivor] = [1, 2].map(|step| (lagging + step) % members);
+                    let (at, power, length) = (survivor, false, self.dice.between(1_500, 3_500));
+                    self.start_for(cluster, Fault::Kill { at, power }, length);
+                    self.start(cluster, Fault::DiskLoss { at: wiped });
+                    self.disk_loss = None;
+                }
+                true
+            }
+            _ => false,
+        }
+    }
+
     fn start(&mut self, cluster: &mut Cluster, fault: Fault) {
-        let until_ms = cluster.now_ms + self.length(fault);
+        let length = self.length(fault);
+        self.start_for(cluster, fault, length);
+    }
+
+    fn start_for(&mut self, cluster: &mut Cluster, fault: Fault, length_ms: u64) {
+        let until_ms = cluster.now_ms + length_ms;
         self.begin(cluster, fault);
         self.done += 1;
         *self.count.entry(fault.word()).or_default() += 1;
@@ -256,7 +313,7 @@ impl Nemesis {
         self.stop(cluster, |going| !matches!(going.fault, Fault::Rot { .. }))?;
         // Now that every machine is up.
         self.stop(cluster, |_| true)?;
-        (self.deposed, self.rots_ms) = (None, None);
+        (self.deposed, self.rots_ms, self.disk_loss) = (None, None, None);
         for machine in &mut cluster.machines {
             machine.rate_ppm = 0;
             machine.wall_error_ms = 0;
@@ -343,7 +400,7 @@ impl Nemesis {
     fn length(&mut self, fault: Fault) -> u64 {
         match fault {
             Fault::ClockRate { .. } | Fault::WallStep { .. } => self.dice.between(1_000, 6_000),
-            Fault::Blackout => self.dice.between(200, 900),
+            Fault::Blackout | Fault::DiskLoss { .. } => self.dice.between(200, 900),
             Fault::Depose { .. } => self.dice.between(300, 800),
             Fault::BadDisk { .. } => self.dice.between(1_000, 2_500),
             Fault::Rot { .. } => self.dice.between(500, 6_000),
@@ -379,6 +436,10 @@ impl Nemesis {
                 cluster.machines[at].start.disk.set_lag(lag / 4, lag);
             }
             Fault::BadDisk { at } => cluster.machines[at].start.disk.fail_next_sync(),
+            Fault::DiskLoss { at } => {
+                cluster.kill(at, true);
+                cluster.machines[at].start.disk = raft_store::sim::Disk::new(self.dice.roll());
+            }
             // It has rotted.
             Fault::Rot { .. } => {}
         }
@@ -388,6 +449,7 @@ impl Nemesis {
         let up = |error: std::io::Error| format!("a machine doesn't boot: {error}");
         match fault {
             Fault::Kill { at, power } => cluster.revive(at, power).map_err(up)?,
+            Fault::DiskLoss { at } => cluster.revive(at, true).map_err(up)?,
             Fault::Blackout => {
                 for at in 0..cluster.begun {
                     cluster.revive(at, true).map_err(up)?;

@@ -98,6 +98,14 @@ const ROWS: &[Row] = &[
         world: World::Usual,
     },
     Row {
+        name: "lost-replica-reused",
+        what: "a node that has lost its disk starts again under its old replica ids",
+        sow: raft!(LostReplicaReused),
+        within: 20,
+        sound: false,
+        world: World::Usual,
+    },
+    Row {
         name: "snapshot-forgets",
         what: "a snapshot forgets which commands were judged",
         sow: raft!(SnapshotForgets),

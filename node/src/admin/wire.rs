@@ -20,6 +20,8 @@ pub(crate) struct Overview {
     pub(crate) waits: BTreeMap<ShardId, String>,
     /// The node that leads shard 0 didn't answer: there may be a newer map.
     pub(crate) may_be_old: bool,
+    /// Problems with the configuration of the nodes.
+    pub(crate) warnings: Vec<String>,
 }
 
 pub(crate) fn overview_to(overview: &Overview) -> pb::OverviewReply {
@@ -38,6 +40,7 @@ pub(crate) fn overview_to(overview: &Overview) -> pb::OverviewReply {
         leaders: leaders.collect(),
         waits: waits.collect(),
         may_be_old: overview.may_be_old,
+        warnings: overview.warnings.clone(),
     }
 }
 
@@ -54,6 +57,7 @@ pub(crate) fn overview_from(proto: pb::OverviewReply) -> Result<Overview, BadWir
             .collect(),
         waits: proto.waits.into_iter().map(|w| (ShardId(w.shard), w.why)).collect(),
         may_be_old: proto.may_be_old,
+        warnings: proto.warnings,
     })
 }
 
@@ -87,7 +91,12 @@ pub(crate) fn change_to(change: &Change, owner: &str) -> Option<(Pb, String)> {
         Change::Go => Pb::Go(pb::Nothing {}),
         Change::Upgrade(to) => Pb::Upgrade(*to),
         Change::Restart(node) => Pb::Restart(node.0),
-        Change::Lose(_) | Change::HandedOver { .. } | Change::Copy | Change::Seal { .. } | Change::Found(_) => {
+        Change::Lose(_)
+        | Change::Rejoin { .. }
+        | Change::HandedOver { .. }
+        | Change::Copy
+        | Change::Seal { .. }
+        | Change::Found(_) => {
             return None;
         }
     };

@@ -4,7 +4,7 @@
 //!
 //! Deliberately absent: what a change does (`plan`).
 
-use crate::{Node, NodeId, Origin, Override, ShardId};
+use crate::{Node, NodeId, Origin, Override, ReplicaId, ShardId};
 use std::fmt;
 
 /// Largest weight of a node: beyond it shares would drown in rounding.
@@ -17,6 +17,13 @@ pub const TEXT_MAX: usize = 200;
 pub enum Change {
     /// A new node (or one that holds nothing, again).
     Join(Node),
+    /// A member has lost its data. It gets a fresh meta replica, and the mover replaces its other replicas in place.
+    Rejoin {
+        /// The node, with its current addresses.
+        node: Node,
+        /// The meta replica that it has lost.
+        replaces: ReplicaId,
+    },
     /// A node has other addresses than it had: its own word when it starts. Its zone, region and weight stay.
     Address(Node),
     /// It leads nothing, and gives its replicas away where others can take them.
@@ -82,6 +89,7 @@ impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Change::Join(node) => write!(f, "node {} joins", node.id.0),
+            Change::Rejoin { node, .. } => write!(f, "node {} rejoins with an empty data directory", node.id.0),
             Change::Address(node) => write!(f, "node {} is at {} now", node.id.0, node.grpc),
             Change::Drain(node) => write!(f, "node {} drains", node.0),
             Change::Resume(node) => write!(f, "node {} takes shards again", node.0),
@@ -135,7 +143,7 @@ pub enum Refusal {
     UnknownShard(ShardId),
     /// The node is decommissioned: its id is never used again.
     Gone(NodeId),
-    /// A node of that id holds replicas: a machine that lost its disk comes back under a new id.
+    /// The node id is in use.
     Taken(NodeId),
     /// The map is full.
     TooMany(&'static str),
@@ -267,11 +275,7 @@ impl fmt::Display for Refusal {
             Refusal::UnknownNode(node) => write!(f, "there is no node {}", node.0),
             Refusal::UnknownShard(shard) => write!(f, "there is no shard {}", shard.0),
             Refusal::Gone(node) => write!(f, "node {} is decommissioned; its id is never used again", node.0),
-            Refusal::Taken(node) => write!(
-                f,
-                "node {} holds replicas; a machine that lost its disk joins under a new id, and the old one is decommissioned",
-                node.0
-            ),
+            Refusal::Taken(node) => write!(f, "node id {} is in use: choose another node.id", node.0),
             Refusal::TooMany(what) => write!(f, "too many {what}"),
             Refusal::TooFew { left, wanted } => {
                 write!(

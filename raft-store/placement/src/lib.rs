@@ -181,6 +181,13 @@ impl ClusterMap {
             .filter_map(move |&shard| Some((shard, self.seat_on(shard, node)?)))
     }
 
+    /// The meta replica that a node was given last. While a node rejoins, it has both this one and a lost voter.
+    #[must_use]
+    pub fn newest_meta_replica(&self, node: NodeId) -> Option<ReplicaId> {
+        let learner = self.steering.watchers.get(&node).copied();
+        learner.or_else(|| self.replica_on(ShardId::META, node))
+    }
+
     /// Whether nobody may open a shard now.
     #[must_use]
     pub fn is_sealed(&self, shard: ShardId) -> bool {

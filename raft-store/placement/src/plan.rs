@@ -15,7 +15,7 @@
 mod seal;
 
 use crate::{
-    Change, ClusterMap, Node, NodeId, Override, Refusal, Rules, ShardId, Standing, Step, TEXT_MAX, WEIGHT_MAX, Wish,
+    Change, ClusterMap, Node, NodeId, Override, Refusal, ReplicaId, Rules, ShardId, Standing, Step, TEXT_MAX, WEIGHT_MAX, Wish,
     overrides::OVERRIDES_MAX, place::wanted, rank::rank,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -118,14 +118,14 @@ fn edit(next: &mut ClusterMap, change: &Change, rules: Rules, now_ms: u64) -> Re
     let hard = |refusal| (refusal, Scope::Nothing);
     let scope = match change {
         Change::Join(node) => join(next, node).map_err(hard)?,
+        Change::Rejoin { node, replaces } => rejoin(next, node, *replaces).map_err(hard)?,
         Change::Address(node) => address(next, node).map_err(hard)?,
         Change::Resume(node) => {
             let now = known(next, *node).map_err(hard)?;
             next.steering.standings.remove(node);
-            if now == Standing::Active {
-                Scope::Nothing
-            } else {
-                Scope::All
+            match now {
+                Standing::Active => Scope::Nothing,
+                _ => Scope::All,
             }
         }
         Change::Weight(node, weight) => {
@@ -217,7 +217,7 @@ fn short_texts(change: &Change, force: Option<&str>) -> Result<(), Refusal> {
     }
     short("reason", force.unwrap_or_default())?;
     match change {
-        Change::Join(node) | Change::Address(node) => {
+        Change::Join(node) | Change::Rejoin { node, .. } | Change::Address(node) => {
             short("zone", &node.zone)?;
             short("region", &node.region)?;
             [&node.grpc, &node.http, &node.trunk]
@@ -246,6 +246,22 @@ fn join(next: &mut ClusterMap, node: &Node) -> Result<Scope, Refusal> {
     next.steering.standings.remove(&node.id);
     let replica = next.next_replica();
     next.steering.watchers.insert(node.id, replica);
+    Ok(Scope::All)
+}
+
+/// The fresh meta replica starts as a learner. If the node was a voter, the mover then replaces the lost voter by it.
+fn rejoin(next: &mut ClusterMap, node: &Node, replaces: ReplicaId) -> Result<Scope, Refusal> {
+    let standing = known(next, node.id)?;
+    if next.newest_meta_replica(node.id) != Some(replaces) {
+        return Err(Refusal::Taken(node.id));
+    }
+    address(next, node)?;
+    let replica = next.next_replica();
+    next.steering.watchers.insert(node.id, replica);
+    if standing != Standing::Lost {
+        return Ok(Scope::Nothing);
+    }
+    next.steering.standings.remove(&node.id);
     Ok(Scope::All)
 }
 

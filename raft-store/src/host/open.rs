@@ -4,16 +4,20 @@
 //!   DIR/lock             held while the host lives
 //!   DIR/node             this node's id: another node must not open it
 //!   DIR/log-begun        there was a log here: a start that finds none has lost it
+//!   DIR/disk-id, roster  see `bootstrap`
 //!   DIR/wal/             see `wal`
 //!   DIR/snapshots/       see `snapshot`
 //!   DIR/cold/            see `cold`
 //! ```
 
 use super::{
-    Host, Inner, OpenError, Seat, care,
+    Host, Inner, OpenError, Seat,
+    admission::{self, AdmissionState},
+    care,
     seats::{Own, shut_hurt, take_seats},
 };
 use crate::{
+    bootstrap::{self, DiskState},
     clock::{
         compare,
         fleet::Fleet,
@@ -40,7 +44,7 @@ use crate::{
     world::World,
 };
 use parking_lot::{Mutex, RwLock};
-use placement::{ClusterMap, NodeId, ShardId};
+use placement::{ClusterMap, NodeId, ReplicaId, ShardId};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     fs::{File, TryLockError},
@@ -77,6 +81,7 @@ pub(super) async fn open(options: Options, world: World) -> Result<Host, OpenErr
         }
     };
     let (snapshots, cold) = places(&options, &world);
+    let admission = disk_state(&options, &snapshots.disk, &found).await?;
     let peers = Arc::new(Peers::new(options.raft.clone(), options.dial.clone()));
     peers.set_addresses(options.founders.iter().map(|node| (node.id, node.grpc.clone())));
     let failed = watch::channel(None).0;
@@ -110,6 +115,7 @@ pub(super) async fn open(options: Options, world: World) -> Result<Host, OpenErr
     let inner = Arc::new(Inner {
         options,
         ground,
+        admission: Mutex::new(AdmissionState::new(admission)),
         found: Mutex::new(found),
         seats: RwLock::default(),
         seats_version: AtomicU64::new(0),
@@ -140,6 +146,31 @@ fn places(options: &Options, world: &World) -> (SnapshotDir, ColdDir) {
         dir: options.dir.join("cold"),
     };
     (snapshots, cold)
+}
+
+/// Reports whether the directory belongs to a cluster member.
+async fn disk_state(options: &Options, disk: &AnyDisk, found: &HashMap<u32, Found>) -> Result<DiskState, OpenError> {
+    let meta = found.get(&ShardId::META.0);
+    let born = meta.and_then(Found::born);
+    if born.zip(options.joined).is_some_and(|(born, joined)| born < joined.0) {
+        return Err(OpenError::Damaged(
+            "the WAL is older than this node's membership".into(),
+        ));
+    }
+    let is_member = born.is_some();
+    if !is_member && found.values().any(|group| !group.is_nobodys()) {
+        return Err(OpenError::Damaged("the WAL has no replica of the meta shard".into()));
+    }
+    let is_member = is_member || options.joined.is_some();
+    let (disk, dir) = (disk.clone(), options.dir.clone());
+    let state = blocking(move || match is_member {
+        true => bootstrap::load_roster(&disk, &dir).map(DiskState::Member),
+        false => bootstrap::load_or_create_disk_id(&disk, &dir).map(DiskState::Empty),
+    });
+    state.await.map_err(|source| OpenError::Io {
+        what: format!("reading the bootstrap state in {}", options.dir.display()),
+        source,
+    })
 }
 
 fn check(options: &Options) -> Result<(), OpenError> {
@@ -177,10 +208,7 @@ fn open_disk(options: &Options) -> Result<(File, Wal, HashMap<u32, Found>), Open
     let begun = dir.join("log-begun");
     if begun.exists() && !wal::exists(&dir.join("wal")) {
         // With an empty log the replicas would open as if they had never voted.
-        return Err(OpenError::Damaged(format!(
-            "the log of {} is gone: this node's replicas must come back under fresh ids, in an empty folder",
-            dir.display()
-        )));
+        return Err(OpenError::Damaged(format!("the WAL of {} is gone", dir.display())));
     }
     let (wal, found) = recover(|visit| Wal::open(&dir.join("wal"), options.wal, visit))?;
     if !begun.exists() {
@@ -242,17 +270,22 @@ async fn sweep(inner: &Inner) -> Result<(), OpenError> {
 async fn start(inner: &Arc<Inner>) -> Result<(), OpenError> {
     sweep(inner).await?;
     let options = &inner.options;
-    let members = meta::members(&options.founders);
-    let founded = members
-        .iter()
-        .find(|(_, home)| home.node() == options.node)
-        .map(|(id, _)| *id);
-    // The log knows best: a node that joined was told its replica once.
-    let known = inner.found.lock().get(&ShardId::META.0).and_then(Found::born);
-    let me = known.or(founded).or(options.joined.map(|replica| replica.0));
-    let me = me.ok_or_else(|| OpenError::Options("this node is no founder, and has not joined".into()))?;
-    let members = if founded.is_some() { members } else { BTreeMap::new() };
-    open_meta(inner, me, members).await.map_err(OpenError::Raft)?;
+    // The WAL takes precedence over the config: the node may have rejoined since.
+    let known = inner.born(ShardId::META).or(options.joined);
+    match known {
+        Some(replica) => start_meta(inner, Some(replica)).await?,
+        // A single initial member has no peer to wait for.
+        None if options.founders.len() <= 1 => admit_and_start_meta(inner).await?,
+        // Peers can only reply once the caller serves gRPC, so this must not block `open`.
+        None => {
+            let host = inner.clone();
+            inner.tasks.lock().spawn(async move {
+                if let Err(error) = admit_and_start_meta(&host).await {
+                    host.ground.failed.send_replace(Some(error.to_string()));
+                }
+            });
+        }
+    }
     let weak = Arc::downgrade(inner);
     let groups = move || weak.upgrade().map_or_else(Vec::new, |inner| groups(&inner));
     let mut tasks = inner.tasks.lock();
@@ -278,12 +311,53 @@ async fn start(inner: &Arc<Inner>) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// Opens shard 0's replica, and begins what holds on to it.
-pub(super) async fn open_meta(inner: &Arc<Inner>, me: u64, members: BTreeMap<u64, Home>) -> Result<(), String> {
+async fn admit_and_start_meta(inner: &Arc<Inner>) -> Result<(), OpenError> {
     let options = &inner.options;
+    let me = options.founders.iter().find(|node| node.id == options.node);
+    let disk = inner.admission.lock().disk().clone();
+    let (Some(me), DiskState::Empty(disk_id)) = (me, disk) else {
+        return Err(OpenError::Options("this node is no founder, and has not joined".into()));
+    };
+    let fresh = admission::admit(inner, me, disk_id).await;
+    start_meta(inner, fresh.map_err(|source| bootstrap_error(inner, source))?).await
+}
+
+/// Opens the meta replica: `replica`, or the one that this node has as an initial member.
+async fn start_meta(inner: &Arc<Inner>, replica: Option<ReplicaId>) -> Result<(), OpenError> {
+    let options = &inner.options;
+    let mut members = meta::members(&options.founders);
+    let initial = members.iter().find(|(_, home)| home.node() == options.node);
+    let initial = initial.map(|(id, _)| *id);
+    let me = replica.map(|replica| replica.0).or(initial);
+    let me = me.ok_or_else(|| OpenError::Options("this node is no founder, and has not joined".into()))?;
+    if Some(me) != initial {
+        members.clear();
+    } else if members.len() == 1 {
+        inner.service.refuse_peers_while_alone();
+    }
+    open_meta(inner, me, members).await?;
+    let (disk, dir) = (inner.ground.snapshots.disk.clone(), options.dir.clone());
+    let removed = blocking(move || bootstrap::remove_disk_id(&disk, &dir)).await;
+    removed.map_err(|source| bootstrap_error(inner, source))
+}
+
+fn bootstrap_error(inner: &Inner, source: io::Error) -> OpenError {
+    let what = format!("writing the bootstrap state in {}", inner.options.dir.display());
+    OpenError::Io { what, source }
+}
+
+/// Opens shard 0's replica, and begins what holds on to it.
+pub(super) async fn open_meta(inner: &Arc<Inner>, me: u64, members: BTreeMap<u64, Home>) -> Result<(), OpenError> {
+    let options = &inner.options;
+    if let Some(why) = inner.hurt(ShardId::META, ReplicaId(me)) {
+        return Err(OpenError::Damaged(format!(
+            "the WAL has lost records of the meta shard: {why}"
+        )));
+    }
     let founder = !members.is_empty();
     let meta = seat(inner, ShardId::META, me, members).await.map_err(|why| match why {
-        NotOpened::Failed(why) | NotOpened::Hurt(why, _) => why,
+        NotOpened::Failed(why) => OpenError::Raft(why),
+        NotOpened::Hurt(why, _) => OpenError::Damaged(why),
     })?;
     let crew = Crew {
         me: options.node,

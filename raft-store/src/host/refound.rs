@@ -11,7 +11,7 @@
 //!
 //! **Shard 0** can't be sealed by a map that nobody can change: its founding is this node's alone, and the map that comes of it
 //! names the new replica, is one version on, and holds the audit entry. Other nodes that live would never hear of it, as they
-//! follow shard 0 by replicas of the old group: they must be stopped first, and come back under new ids.
+//! follow shard 0 by replicas of the old group: they must be stopped first, and be reset.
 //!
 //! **What can't be known here.** A node that doesn't answer may be cut off, not lost: then two histories go on until it hears of
 //! the new map. That the others are gone for good is the operator's word, and the reason that is asked for.
@@ -101,7 +101,7 @@ pub enum RefoundError {
     },
     /// Nodes that would go on by the old map.
     #[error(
-        "[others_answer] nodes {0:?} answer too, and would never hear of a map that is founded here: stop them; they come back under new ids"
+        "[others_answer] nodes {0:?} answer too, and would never hear of a map that is founded here: stop them, and run `rushroom node reset` on each before it starts again"
     )]
     OthersAnswer(Vec<u64>),
     /// Another survivor has more.
@@ -491,7 +491,7 @@ impl Host {
         // Opened again in either case: what was planted, or what was there.
         open::open_meta(inner, replica.0, BTreeMap::<u64, Home>::new())
             .await
-            .map_err(RefoundError::Disk)?;
+            .map_err(|error| RefoundError::Disk(error.to_string()))?;
         done?;
         self.opened(ShardId::META, replica).await
     }

@@ -77,7 +77,10 @@ impl Host {
     #[must_use]
     pub fn moves_service(&self) -> MovesServer<MovesService> {
         let here = Arc::new(Own(Arc::downgrade(&self.inner)));
-        MovesServer::new(MovesService { here })
+        MovesServer::new(MovesService {
+            here: here.clone(),
+            admission: here,
+        })
     }
 
     pub(super) fn crew(&self) -> Crew {
@@ -161,7 +164,7 @@ impl Host {
     async fn check_builds(&self, map: &placement::ClusterMap, ask: &Ask) -> Result<(), Refusal> {
         let too_old = |node, newest, wanted| Refusal::TooOld { node, newest, wanted };
         match &ask.change {
-            Change::Join(node) if ask.newest.max(1) < map.cluster_version() => {
+            Change::Join(node) | Change::Rejoin { node, .. } if ask.newest.max(1) < map.cluster_version() => {
                 Err(too_old(node.id, ask.newest.max(1), map.cluster_version()))
             }
             Change::Upgrade(to) => {

@@ -63,6 +63,16 @@ pub(crate) fn exactly(file: &impl DiskFile, out: &mut [u8], at: u64) -> io::Resu
     Ok(())
 }
 
+/// Replaces `dir/name` atomically and durably.
+pub(crate) fn replace_file(disk: &impl Disk, dir: &Path, name: &str, contents: &[u8]) -> io::Result<()> {
+    let temporary = dir.join(format!("{name}.tmp"));
+    let file = disk.create(&temporary)?;
+    file.write_at(contents, 0)?;
+    file.sync()?;
+    disk.rename(&temporary, &dir.join(name))?;
+    disk.sync_dir(dir)
+}
+
 /// The disk of a node: the kernel's, unless the whole node is simulated.
 #[derive(Clone)]
 pub(crate) enum AnyDisk {

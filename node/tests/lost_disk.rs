@@ -1,0 +1,213 @@
+//! Real nodes that restart on an empty or corrupt data directory, with their usual config.
+
+use crate::common::{Cluster, Node, PATIENCE, SHARDS, admin_json, auction, people, wait_for_readyz};
+use client::{Api, Session};
+use std::process::{Command, Output};
+use std::time::{Duration, Instant};
+
+/// One live auction on each of three shards, and the bids that were acknowledged in each.
+struct Bidding {
+    auctions: Vec<String>,
+    bidders: Vec<Session>,
+    rounds: u64,
+}
+
+impl Bidding {
+    async fn start(api: &Api) -> Bidding {
+        let (seller, bidders) = people(api, 2).await;
+        let on_shard = |shard| {
+            let mut ids = (0..).map(|n| format!("lot-{n}"));
+            ids.find(|id| placement::shard_of(id, SHARDS).0 == shard).unwrap()
+        };
+        let auctions: Vec<String> = (1..=3).map(on_shard).collect();
+        let seller = api.with_token(&seller.token);
+        for id in &auctions {
+            seller.create(&auction(id, 3_600_000)).await.unwrap();
+            seller.start(id).await.unwrap();
+        }
+        let mut bidding = Bidding {
+            auctions,
+            bidders,
+            rounds: 0,
+        };
+        bidding.bid_on_all(api).await;
+        bidding
+    }
+
+    fn price(&self) -> u64 {
+        1_000 + 100 * self.rounds
+    }
+
+    async fn bid_on_all(&mut self, api: &Api) {
+        self.rounds += 1;
+        let bidder = api.with_token(&self.bidders[self.rounds as usize % 2].token);
+        for id in &self.auctions {
+            let verdict = bidder.bid(id, self.price(), &format!("bid-{}", self.rounds)).await;
+            assert!(verdict.as_ref().is_ok_and(|verdict| verdict.ok), "{id}: {verdict:?}");
+        }
+    }
+
+    async fn assert_no_bid_lost(&self, api: &Api) {
+        for id in &self.auctions {
+            let export = api.export(id, false).await.unwrap();
+            for round in 1..=self.rounds {
+                assert!(export.contains(&format!("\"bid-{round}\"")), "{id} lost bid {round}");
+            }
+        }
+    }
+}
+
+fn wipe(node: &Node) {
+    std::fs::remove_dir_all(node.home.join("data")).unwrap();
+}
+
+/// Waits until `/readyz` fails for this reason. It must not succeed before that.
+async fn assert_stays_unready(node: &Node, reason: &str) {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        if let Ok(response) = reqwest::get(format!("{}/readyz", node.http)).await {
+            let (ready, body) = (response.status().is_success(), response.text().await.unwrap());
+            assert!(!ready, "node {} serves without its data", node.id);
+            if body.contains(reason) {
+                return;
+            }
+        }
+        assert!(Instant::now() < deadline, "node {} never reports {reason:?}", node.id);
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Waits until the node has taken over all its replicas, and nothing moves any more.
+async fn wait_until_rebuilt(cluster: &mut Cluster) {
+    cluster.start_all().await;
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        let status = admin_json(&cluster.nodes[0], &["status"]);
+        if status["moves"].as_array().unwrap().is_empty() {
+            return;
+        }
+        assert!(Instant::now() < deadline, "the rebuild does not finish: {status:#}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+fn reset(node: &Node) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_rushroom"));
+    command.args(["node", "reset", "--config"]).arg(&node.settings);
+    command.output().unwrap()
+}
+
+#[track_caller]
+fn assert_fails_with(output: &Output, message: &str) {
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && stderr.contains(message), "{stderr}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_initial_member_on_an_empty_disk_never_forms_a_quorum_with_a_lagging_peer() {
+    let [wiped, lagging, complete] = [0, 1, 2];
+    let mut cluster = Cluster::start("").await;
+    let api = cluster.api(wiped);
+    let mut bidding = Bidding::start(&api).await;
+    cluster.kill(&[lagging]);
+    bidding.bid_on_all(&api).await;
+    cluster.kill(&[wiped, complete]);
+    wipe(&cluster.nodes[wiped]);
+
+    // The node waits both when it reaches no peer and when it reaches only a minority.
+    cluster.spawn(wiped);
+    assert_stays_unready(&cluster.nodes[wiped], "").await;
+    cluster.spawn(lagging);
+    assert_stays_unready(&cluster.nodes[wiped], "waiting for a quorum to readmit this node").await;
+
+    wait_until_rebuilt(&mut cluster).await;
+    bidding.assert_no_bid_lost(&api).await;
+    // The rebuilt node votes again, in the meta shard too.
+    cluster.kill(&[complete]);
+    bidding.bid_on_all(&api).await;
+    bidding.assert_no_bid_lost(&api).await;
+    admin_json(&cluster.nodes[wiped], &["pause"]);
+
+    // Its config still makes it an initial member, and a restart must not bring the first replica ids back.
+    cluster.kill(&[wiped]);
+    cluster.start_all().await;
+    bidding.bid_on_all(&api).await;
+    bidding.assert_no_bid_lost(&api).await;
+    cluster.assert_no_panic();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_joined_node_on_an_empty_disk_is_rebuilt_under_its_id() {
+    let mut cluster = Cluster::start("").await;
+    cluster.admit(4, "d").await;
+    admin_json(&cluster.nodes[0], &["rebalance", "--wait"]);
+    let api = cluster.api(0);
+    let mut bidding = Bidding::start(&api).await;
+
+    // A second machine with the same id is refused while the first runs.
+    let mut duplicate = Command::new(env!("CARGO_BIN_EXE_rushroom"));
+    duplicate.args(["node", "--config"]).arg(&cluster.nodes[3].settings);
+    let dir = format!("node.dir={}", cluster.nodes[3].home.join("duplicate").display());
+    for setting in [&dir, "http.listen=127.0.0.1:0", "grpc.listen=127.0.0.1:0"] {
+        duplicate.args(["--set", setting]);
+    }
+    duplicate.args(["--set", &format!("grpc.advertise={}", cluster.nodes[3].grpc)]);
+    assert_fails_with(&duplicate.output().unwrap(), "[taken]");
+
+    cluster.kill(&[3]);
+    wipe(&cluster.nodes[3]);
+    wait_until_rebuilt(&mut cluster).await;
+    cluster.kill(&[1]);
+    bidding.bid_on_all(&api).await;
+    bidding.assert_no_bid_lost(&api).await;
+    cluster.assert_no_panic();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_with_a_corrupt_wal_is_rebuilt_after_a_reset() {
+    let mut cluster = Cluster::start("").await;
+    let api = cluster.api(0);
+    let mut bidding = Bidding::start(&api).await;
+    assert_fails_with(&reset(&cluster.nodes[2]), "stop the node first");
+    cluster.kill(&[2]);
+    let segment = cluster.nodes[2].home.join("data/raft/wal/wal-0000000000000001.seg");
+    let mut bytes = std::fs::read(&segment).unwrap();
+    bytes[20] ^= 1;
+    std::fs::write(&segment, bytes).unwrap();
+
+    cluster.spawn(2);
+    let (status, log) = cluster.ended(2).await;
+    assert!(!status.success() && log.contains("run `rushroom node reset`"), "{log}");
+    let output = reset(&cluster.nodes[2]);
+    assert!(output.status.success(), "{output:?}");
+    wait_until_rebuilt(&mut cluster).await;
+    cluster.kill(&[1]);
+    bidding.bid_on_all(&api).await;
+    bidding.assert_no_bid_lost(&api).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_only_initial_member_stays_out_of_its_old_cluster_until_it_is_told_to_join() {
+    let mut cluster = Cluster::alone("").await;
+    cluster.admit(2, "b").await;
+    cluster.admit(3, "c").await;
+    admin_json(&cluster.nodes[0], &["rebalance", "--wait"]);
+    let others = cluster.api(1).pinned(1);
+    let mut bidding = Bidding::start(&others).await;
+    cluster.kill(&[0]);
+    wipe(&cluster.nodes[0]);
+
+    cluster.spawn(0);
+    wait_for_readyz(&cluster.nodes[0], 503, "another cluster treats it as a member").await;
+    bidding.bid_on_all(&others).await;
+    cluster.kill(&[0]);
+    assert_fails_with(&reset(&cluster.nodes[0]), "set cluster.join");
+    let join = format!("[cluster]\njoin = '{}'", cluster.nodes[1].grpc);
+    cluster.rewrite(0, "[cluster]", &join);
+    assert!(reset(&cluster.nodes[0]).status.success());
+    wait_until_rebuilt(&mut cluster).await;
+    cluster.kill(&[2]);
+    bidding.bid_on_all(&others).await;
+    bidding.assert_no_bid_lost(&others).await;
+    cluster.assert_no_panic();
+}

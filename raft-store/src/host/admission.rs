@@ -1,0 +1,203 @@
+//! Admits this node to the cluster when its data directory is empty, and serves the same protocol to peers.
+//!
+//! Until it is admitted, the node runs no replica, so it neither votes nor acknowledges. `bootstrap` makes the decisions.
+
+use super::{Ask, Host, Inner, SteerError, seats::Own};
+use crate::{
+    bootstrap::{self, Action, Bootstrap, DiskState},
+    moves::{Admission, request_rejoin},
+    peers::Class,
+    state_machine::blocking,
+};
+use futures_util::future::{BoxFuture, join_all};
+use placement::{Change, Node, NodeId, Refusal, ReplicaId};
+use proto::cluster::v1 as pb;
+use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
+use tonic::Status;
+
+/// Pause between polls of the peers. It is short because it delays the first start of a cluster.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// Pause after a failed rejoin request.
+const REJOIN_BACKOFF: Duration = Duration::from_millis(250);
+
+/// This node's progress through the admission protocol.
+pub(super) struct AdmissionState {
+    disk: DiskState,
+    /// The last node that polled this one as a member of its cluster. It may be the only peer that is left, if the other
+    /// initial members have been replaced.
+    last_caller: Option<NodeId>,
+    /// Why the node is not admitted yet.
+    waiting_for: Option<String>,
+}
+
+impl AdmissionState {
+    pub(super) fn new(disk: DiskState) -> AdmissionState {
+        AdmissionState {
+            disk,
+            last_caller: None,
+            waiting_for: None,
+        }
+    }
+
+    pub(super) fn disk(&self) -> &DiskState {
+        &self.disk
+    }
+}
+
+impl Host {
+    /// Why this node cannot take part in the cluster that it is configured for, with the remedy.
+    #[must_use]
+    pub fn admission_problem(&self) -> Option<String> {
+        let waiting_for = self.inner.admission.lock().waiting_for.clone();
+        waiting_for.or_else(|| self.inner.service.foreign_cluster())
+    }
+
+    async fn readmit(&self, node: Node, replaces: ReplicaId, newest: u32) -> Result<ReplicaId, SteerError> {
+        let id = node.id;
+        // A second machine with the same id must not displace a running member.
+        if self.crew().look(id).await.is_some() {
+            return Err(SteerError::Refused(Refusal::Taken(id)));
+        }
+        let ask = Ask {
+            change: Change::Rejoin { node, replaces },
+            who: format!("node {}", id.0),
+            force: None,
+            version: None,
+            dry_run: false,
+            newest,
+        };
+        let replica = self.steer(ask).await?.map.newest_meta_replica(id);
+        replica.ok_or(SteerError::Refused(Refusal::UnknownNode(id)))
+    }
+}
+
+/// Waits until the empty initial member `me` may start. Returns its fresh meta replica, or `None` to bootstrap.
+pub(super) async fn admit(inner: &Arc<Inner>, me: &Node, disk_id: u64) -> io::Result<Option<ReplicaId>> {
+    let initial_members: Vec<NodeId> = inner.options.founders.iter().map(|node| node.id).collect();
+    let mut protocol = Bootstrap::new(me.id, disk_id, initial_members.clone());
+    let crew = &Host { inner: inner.clone() }.crew();
+    let (roster, replica) = loop {
+        #[cfg(feature = "sim")]
+        if crate::sim::planted(crate::sim::Plant::LostReplicaReused) {
+            break ([].into(), None);
+        }
+        let mut peers: BTreeSet<NodeId> = initial_members.iter().copied().collect();
+        peers.extend(inner.admission.lock().last_caller);
+        peers.remove(&me.id);
+        let poll = |peer| async move { Some((peer, crew.identify(peer).await?)) };
+        let replies = join_all(peers.into_iter().map(poll)).await;
+        match protocol.decide(&replies.into_iter().flatten().collect()) {
+            Action::Bootstrap(roster) => break (roster, None),
+            Action::Rejoin(members) => match rejoin(inner, me, &members).await {
+                Some(replica) => break ([].into(), Some(replica)),
+                None => tokio::time::sleep(REJOIN_BACKOFF).await,
+            },
+            Action::Wait(silent) if silent.is_empty() => {}
+            Action::Wait(silent) => {
+                let silent: Vec<u64> = silent.iter().map(|node| node.0).collect();
+                let reason = format!(
+                    "the data directory is empty: waiting for initial members {silent:?} to start; a new cluster needs all \
+                     of them once"
+                );
+                report_waiting(inner, reason);
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        }
+    };
+    let (disk, dir, stored) = (
+        inner.ground.snapshots.disk.clone(),
+        inner.options.dir.clone(),
+        roster.clone(),
+    );
+    blocking(move || bootstrap::store_roster(&disk, &dir, &stored)).await?;
+    *inner.admission.lock() = AdmissionState::new(DiskState::Member(roster));
+    Ok(replica)
+}
+
+/// Tries each member in turn.
+async fn rejoin(inner: &Inner, me: &Node, members: &[NodeId]) -> Option<ReplicaId> {
+    const WAITING: &str =
+        "the data directory is empty but the cluster exists: waiting for a quorum to readmit this node";
+    let first_attempt = |reason: &String| !reason.starts_with(WAITING);
+    if inner.admission.lock().waiting_for.as_ref().is_none_or(first_attempt) {
+        report_waiting(inner, WAITING.to_owned());
+    }
+    let mut errors = Vec::new();
+    for peer in members {
+        let result = match inner.ground.peers.channel(*peer, Class::Control) {
+            Ok(channel) => request_rejoin(channel, me).await,
+            Err(error) => Err(error.to_string()),
+        };
+        match result {
+            Ok(replica) => {
+                tracing::warn!(
+                    meta_replica = replica.0,
+                    "rejoined the cluster with an empty data directory; this node's replicas are being rebuilt"
+                );
+                return Some(replica);
+            }
+            Err(error) => errors.push(format!("node {}: {error}", peer.0)),
+        }
+    }
+    report_waiting(inner, format!("{WAITING} ({})", errors.join("; ")));
+    None
+}
+
+/// Publishes the reason for `/readyz`, and logs it if it is new.
+fn report_waiting(inner: &Inner, reason: String) {
+    let waiting_for = &mut inner.admission.lock().waiting_for;
+    if waiting_for.as_ref() != Some(&reason) {
+        tracing::info!("{reason}");
+        *waiting_for = Some(reason);
+    }
+}
+
+impl Own {
+    fn host(&self) -> Result<Host, Status> {
+        let inner = self
+            .0
+            .upgrade()
+            .ok_or_else(|| Status::unavailable("this node is stopping"))?;
+        Ok(Host { inner })
+    }
+}
+
+impl Admission for Own {
+    fn identify(&self, caller: NodeId) -> Result<(DiskState, Option<ReplicaId>), Status> {
+        let inner = self.host()?.inner;
+        let disk = inner.admission.lock().disk.clone();
+        let meta_replica = inner.map.borrow().newest_meta_replica(caller);
+        Ok((disk, meta_replica))
+    }
+
+    fn rejoin(&self, node: Node, replaces: ReplicaId, newest: u32) -> BoxFuture<'static, Result<ReplicaId, Status>> {
+        let host = self.host();
+        Box::pin(async move {
+            host?
+                .readmit(node, replaces, newest)
+                .await
+                .map_err(|error| match error {
+                    SteerError::Refused(refusal) => {
+                        Status::failed_precondition(format!("refused [{}]: {refusal}", refusal.code()))
+                    }
+                    other => Status::unavailable(other.to_string()),
+                })
+        })
+    }
+
+    fn check_member(&self, request: pb::LookRequest) -> Result<(), Status> {
+        let inner = self.host()?.inner;
+        let mut admission = inner.admission.lock();
+        if matches!(admission.disk, DiskState::Member(_)) {
+            return Ok(());
+        }
+        if NodeId(request.target) == inner.options.node && !request.caller_grpc.is_empty() {
+            let caller = NodeId(request.caller);
+            inner.ground.peers.set_addresses([(caller, request.caller_grpc)]);
+            admission.last_caller = Some(caller);
+        }
+        Err(Status::unavailable(
+            "this node has an empty data directory and is not admitted yet",
+        ))
+    }
+}
