@@ -15,7 +15,7 @@ afterEach((t) => b.wreckage(t));
 after(async () => { await cluster?.stop(); await chrome?.close(); });
 
 const LOST = 40;
-/** Sendings of a packet beyond its first (sfu/forward/src/resend.rs). */
+/** Sendings of a packet beyond its first (sfu/forward/src/subscriber/retransmit.rs). */
 const TIMES_MAX = 4;
 
 /** Of the page's own count: what came again, and how often it had to ask for a whole picture. */

@@ -1,18 +1,21 @@
-//! The packet path as values: what happens to an RTP packet between the seller and a viewer, without a socket or a clock.
+//! The SFU's packet path as sans-I/O state machines: everything that happens to an RTP packet between publisher and
+//! subscriber.
 //!
-//! The contract of every part: it is told what came and when (milliseconds, given by the caller), changes only
-//! itself, and answers what is to be done. So each rule is a ten-line test, and the threads and sockets around it
-//! (`sfu`) hold no rule of their own.
+//! Each type takes an input and the current time from its caller, updates only itself, and returns the action to take.
+//! Times are in milliseconds unless stated otherwise. The threads and sockets are in `sfu`, which holds no forwarding
+//! policy, so every rule can be unit-tested here.
 //!
 //! ```text
-//!   packet --> rtp (parse) --> codec (keyframe? frame?) --> ring (shared, per track) --+--> offsets --> viewer
-//!                                                             |   |                    |
-//!                                              NACK answered -'   '- replay (a join)   '--> trunk frame --> next node
-//!   viewer's PLI --> keyframe gate (merge) --> seller          gaps (what is missing, when to ask) <-- trunk frame
-//!   viewer's feedback --> bandwidth (what gets through) --> layers (which of the seller's pictures) --> offsets, pictures (the seam)
+//!   RTP packet --> rtp (parse) --> codec (keyframe?) --> packet_cache --+--> rtp_munger, codec_munger --> subscriber
+//!                                                          |    |       '--> trunk --> child node --> nack, fec
+//!                                  retransmit (on a NACK) -'    '- gop, pacer (on a join)
+//!
+//!   subscriber's PLI  --> keyframe (coalesce) --> publisher
+//!   subscriber's TWCC --> twcc (parse) --> bandwidth (estimate) --> simulcast (select a layer)
 //! ```
 //!
-//! Deliberately absent: floats, allocation per packet (a rewritten packet goes into the caller's buffer), encryption.
+//! The crate uses no floating point and no encryption, and it rewrites packets into the caller's buffer without
+//! allocating.
 
 #![no_std]
 
@@ -20,27 +23,19 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
-pub mod bandwidth;
 pub mod capture;
 pub mod codec;
-pub mod doubt;
-pub mod feedback;
-pub mod gaps;
-pub mod keyframe;
-pub mod layers;
-pub mod offsets;
-pub mod pace;
-pub mod parent;
-pub mod parity;
-pub mod pictures;
-pub mod replay;
-pub mod resend;
-pub mod ring;
+pub mod congestion;
+pub mod relay;
 pub mod rtp;
 pub mod sequence;
-pub mod shed;
-pub mod subscription;
-pub mod tracks;
-pub mod trunk;
+pub mod stream;
+pub mod subscriber;
 
 pub use codec::Codec;
+
+// The paths that `sfu` imports.
+pub use congestion::{bandwidth, overload as shed, simulcast as layers, twcc as feedback};
+pub use relay::{backoff as doubt, fec as parity, nack as gaps, subscription, tracks, tree as parent, trunk};
+pub use stream::{gop as replay, keyframe, packet_cache as ring};
+pub use subscriber::{codec_munger as pictures, pacer as pace, retransmit as resend, rtp_munger as offsets};

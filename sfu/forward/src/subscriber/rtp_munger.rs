@@ -14,7 +14,7 @@
 //! constant from there, so that sound and picture stay in step. A layer's picture may come a moment after the same, or a later, one of
 //! the layer before it; time can't go back, so the leg's then goes at half pace until it is right again.
 
-use crate::replay::Plan;
+use crate::stream::gop::Plan;
 use crate::sequence::nearest;
 
 /// Leg numbers begin in the second cycle, so that nothing before the first underflows.

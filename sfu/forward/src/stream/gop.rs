@@ -194,7 +194,7 @@ impl Plan {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::offsets::Offsets;
+    use crate::subscriber::rtp_munger::Offsets;
 
     fn group(first: u32) -> impl Iterator<Item = (u64, u32)> {
         (0..8u64).map(move |n| (100 + n, first.wrapping_add(n as u32 / 2 * 3_000)))

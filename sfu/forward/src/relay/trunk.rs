@@ -11,7 +11,7 @@
 //!   want       6 | stream u64 | ask u32 | count u8 | (track u8 | next trunk sequence u32) ...
 //!   begin      7 | track u8 | stream u64 | first u32 | newest u32 | age u32
 //!   here       8                           the sender has nothing else to say, and lives
-//!   protect    9                           a child wants parities (`crate::parity`) for the next `PROTECT_MS`
+//!   protect    9                           a child wants parities (`crate::relay::fec`) for the next `PROTECT_MS`
 //!   parity    10 | track u8 | stream u64 | first u32 | count u8 | XOR of lengths u16 | XOR of the RTP packets
 //!   capture   32 | track u8 | stream u64 | RTP time u32 | its instant i64 | rate u32 | count u8 | leg u32 ...
 //!   ask time  33 | asked i64               answered by the time
@@ -36,7 +36,7 @@ pub const MEDIA_HEAD: usize = 22;
 /// Numbers in one NACK frame.
 pub const NACK_MAX: usize = 255;
 /// Tracks in one want frame.
-pub const TRACKS_MAX: usize = crate::tracks::TRACKS_MAX as usize;
+pub const TRACKS_MAX: usize = crate::relay::tracks::TRACKS_MAX as usize;
 /// How long a child is sent parities after it asked for them, ms; it asks again before.
 pub const PROTECT_MS: u64 = 2_000;
 /// Legs in one capture frame: nodes of a way.

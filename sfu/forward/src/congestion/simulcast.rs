@@ -15,7 +15,7 @@
 //! A viewer's own wish (its window is small, its data is dear) is a bound above all this. A receiver that gives no feedback gets
 //! what it wishes for.
 
-use crate::bandwidth::Sight;
+use crate::congestion::bandwidth::Sight;
 
 /// Calm before the first try, and after a step, ms.
 pub const CALM_MIN: u64 = 500;

@@ -1,0 +1,9 @@
+//! Cascading between SFU nodes: the relay tree, subscriptions, the trunk protocol and loss recovery (NACK, FEC).
+
+pub mod backoff;
+pub mod fec;
+pub mod nack;
+pub mod subscription;
+pub mod tracks;
+pub mod tree;
+pub mod trunk;
