@@ -1,43 +1,42 @@
-//! When what a packet carries was captured: the line between a track's RTP time and an instant.
+//! Maps a track's RTP timestamps to capture time on the local clock.
 //!
-//! A seller says in sender reports (and perhaps in each packet, by abs-capture-time) which moment of its own clock a track's
-//! RTP time stands for. All its tracks speak of the one clock, so sound and picture stand on one time line however
-//! their packets were held up on the way. What is missing is that clock's distance from ours:
+//! RTCP sender reports, and optionally the abs-capture-time header extension, tie each track's RTP timestamps to the
+//! publisher's NTP clock. All tracks share that clock, so audio and video stay in sync however their packets were
+//! delayed. What remains is to estimate the offset between the publisher's clock and ours:
 //!
 //! ```text
-//!   report: ntp, rtp ──> anchor of its track                       line(track) = anchor, moved by the distance
-//!           arrival − ntp ──> floor: the least of them is the distance + the uplink's shortest way (half a round trip)
+//!   sender report (ntp, rtp) --> anchor of its track            mapping(track) = anchor + clock offset
+//!   min(arrival - ntp)       =   clock offset + minimum uplink delay (half the minimum RTT)
 //! ```
 //!
-//! A queue on the way only ever adds, so the least difference is the best, and jitter doesn't move it. Two crystals drift
-//! apart, so what was least once may be exceeded by a little more each second. A track that was not yet reported on is
-//! placed by its arrivals, filtered in the same way.
+//! Queuing only adds delay, so a minimum filter removes jitter. The minimum may rise slowly to follow clock drift. A
+//! track without a sender report is mapped by its packets' arrival times, filtered the same way.
 //!
-//! A line is always in the clock of the node that holds it; from node to node it is moved by their clocks' distance
-//! (`Apart`). Instants are µs on a clock that never steps back, given by the caller.
+//! A mapping is always on the clock of the node that holds it. A relay shifts its parent's mapping by their clock
+//! offset ([`Apart`]). Times are µs on a monotonic clock supplied by the caller.
 
 use alloc::vec::Vec;
 
-/// Sources of one seller: tracks, times layers, and some.
+/// Most SSRCs tracked per publisher: tracks times layers, with headroom.
 pub const SOURCES_MAX: usize = 16;
-/// How much two clocks may drift apart, µs per s. A bad crystal is 100.
-const DRIFT: i64 = 100;
-/// A seller's clock that jumped this far was set: what was known of it is void. µs.
-const STEP: i64 = 200_000;
-/// A line by which a packet is older, or younger, than this isn't that packet's. µs.
-const FAR: i64 = 10_000_000;
-/// Reports don't overrule what packets themselves said of their capture for this long, µs.
-const EXACT_FOR: i64 = 10_000_000;
+/// Largest clock drift that is followed. A poor crystal drifts by 100 ppm.
+const MAX_DRIFT_PPM: i64 = 100;
+/// A jump this large means that the publisher's clock was stepped, which invalidates all estimates.
+const CLOCK_STEP_US: i64 = 200_000;
+/// A mapping that puts a packet's capture further than this from its arrival is stale.
+const STALE_MAPPING_US: i64 = 10_000_000;
+/// How long an abs-capture-time anchor takes precedence over sender reports.
+const ABS_CAPTURE_TTL_US: i64 = 10_000_000;
 const SECOND: i64 = 1_000_000;
 
-/// Which instant a track's RTP time stands for.
+/// A linear mapping between a track's RTP timestamps and clock time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Line {
-    /// An RTP time.
+    /// RTP timestamp of the reference point.
     pub rtp: u32,
-    /// Its instant, µs.
+    /// Time of the reference point (µs).
     pub at: i64,
-    /// Ticks a second; 0 counts as 1.
+    /// RTP clock rate in Hz. 0 is treated as 1.
     pub rate: u32,
 }
 
@@ -46,19 +45,19 @@ impl Line {
         i64::from(self.rate.max(1))
     }
 
-    /// The instant of an RTP time within half a cycle.
+    /// Converts an RTP timestamp to clock time. It must be within half a wrap of the reference point.
     pub fn at(&self, rtp: u32) -> i64 {
         let ticks = i64::from(rtp.wrapping_sub(self.rtp) as i32);
         self.at.saturating_add((ticks * SECOND).div_euclid(self.rate()))
     }
 
-    /// The RTP time of an instant.
+    /// Converts clock time to an RTP timestamp.
     pub fn rtp(&self, at: i64) -> u32 {
         let ticks = (i128::from(at) - i128::from(self.at)) * i128::from(self.rate());
         self.rtp.wrapping_add(ticks.div_euclid(i128::from(SECOND)) as u32)
     }
 
-    /// The same line in a clock that shows `by` more.
+    /// The same mapping on a clock that is `by` µs ahead.
     pub fn moved(self, by: i64) -> Line {
         Line {
             at: self.at.saturating_add(by),
@@ -67,49 +66,50 @@ impl Line {
     }
 }
 
-/// The least of what only ever errs upward. One that was least is exceeded, with time, by what drift allows.
+/// Minimum of samples that only err upwards, with the time it was taken. As the minimum ages, a sample that exceeds it
+/// by no more than the allowed drift replaces it.
 #[derive(Clone, Copy, Debug, Default)]
-struct Floor(Option<(i64, i64)>);
+struct MinFilter(Option<(i64, i64)>);
 
-impl Floor {
-    fn take(&mut self, value: i64, now: i64) {
-        let allowed = |(least, since): (i64, i64)| {
+impl MinFilter {
+    fn update(&mut self, value: i64, now: i64) {
+        let allowed = |(min, since): (i64, i64)| {
             let age = now.saturating_sub(since).max(0) / SECOND;
-            value <= least.saturating_add(age.saturating_mul(DRIFT))
+            value <= min.saturating_add(age.saturating_mul(MAX_DRIFT_PPM))
         };
         if self.0.is_none_or(allowed) {
             self.0 = Some((value, now));
         }
     }
 
-    fn least(&self) -> Option<i64> {
-        self.0.map(|(least, _)| least)
+    fn get(&self) -> Option<i64> {
+        self.0.map(|(min, _)| min)
     }
 }
 
 #[derive(Clone, Debug)]
 struct Source {
     ssrc: u32,
-    /// 0: no packet yet.
+    /// RTP clock rate, or 0 before the first packet.
     rate: u32,
-    /// NTP and RTP time of one moment, as the seller says.
+    /// NTP time and RTP timestamp of one instant, as reported by the publisher.
     anchor: Option<(u64, u32)>,
-    /// Until when the anchor is the packets' own.
-    exact_until: i64,
-    /// The line by which packets would have come at once, and the least that they were late by it.
+    /// Until this time the anchor comes from abs-capture-time, and sender reports do not replace it.
+    abs_capture_until: i64,
+    /// Fallback mapping from one packet's arrival, and the minimum delay of packets relative to it.
     arrivals: Option<Line>,
-    late: Floor,
+    delay: MinFilter,
 }
 
-/// What is known of one seller's clock and tracks.
+/// Estimates one publisher's clock offset and the capture time of each of its tracks.
 #[derive(Clone, Debug, Default)]
 pub struct Seller {
     sources: Vec<Source>,
-    /// NTP times count from the first one: they are differences, so no era matters.
-    first: Option<u64>,
-    /// Arrival minus the seller's time.
-    distance: Floor,
-    round_trip: Floor,
+    /// The first NTP time seen. Later ones are taken relative to it, so the NTP era does not matter.
+    first_ntp: Option<u64>,
+    /// Arrival time minus the publisher's time.
+    offset: MinFilter,
+    round_trip: MinFilter,
 }
 
 impl Seller {
@@ -123,9 +123,9 @@ impl Seller {
                     ssrc,
                     rate: 0,
                     anchor: None,
-                    exact_until: i64::MIN,
+                    abs_capture_until: i64::MIN,
                     arrivals: None,
-                    late: Floor::default(),
+                    delay: MinFilter::default(),
                 });
                 self.sources.len() - 1
             }
@@ -133,17 +133,20 @@ impl Seller {
         self.sources.get_mut(index)
     }
 
-    /// µs from the first NTP time to this one.
-    fn micros(&self, ntp: u64) -> i64 {
-        let ahead = ntp.wrapping_sub(self.first.unwrap_or(ntp)) as i64;
+    /// Converts an NTP time to µs since the first one.
+    fn ntp_to_micros(&self, ntp: u64) -> i64 {
+        let ahead = ntp.wrapping_sub(self.first_ntp.unwrap_or(ntp)) as i64;
         ((i128::from(ahead) * i128::from(SECOND)) >> 32) as i64
     }
 
-    /// The line by what the seller said of a source.
-    fn said(&self, source: &Source) -> Option<Line> {
-        let ((ntp, rtp), distance) = (source.anchor?, self.distance.least()?);
-        let way = self.round_trip.least().unwrap_or(0) / 2;
-        let at = self.micros(ntp).saturating_add(distance).saturating_sub(way);
+    /// The mapping derived from the source's anchor.
+    fn reported_mapping(&self, source: &Source) -> Option<Line> {
+        let ((ntp, rtp), offset) = (source.anchor?, self.offset.get()?);
+        let uplink_delay = self.round_trip.get().unwrap_or(0) / 2;
+        let at = self
+            .ntp_to_micros(ntp)
+            .saturating_add(offset)
+            .saturating_sub(uplink_delay);
         (source.rate != 0).then_some(Line {
             rtp,
             at,
@@ -151,122 +154,127 @@ impl Seller {
         })
     }
 
-    /// A packet came at `now`.
+    /// Records an RTP packet received at `now`.
     pub fn packet(&mut self, ssrc: u32, rate: u32, rtp: u32, now: i64) {
         let Some(source) = self.source(ssrc) else { return };
         source.rate = rate;
         let arrivals = source.arrivals.unwrap_or(Line { rtp, at: now, rate });
-        let late = now.saturating_sub(arrivals.at(rtp));
-        let least = source.late.least().unwrap_or(late);
-        let jumped = late.saturating_sub(least).saturating_abs() > FAR || arrivals.rate != rate;
-        let old = rtp.wrapping_sub(arrivals.rtp) as i32;
+        let delay = now.saturating_sub(arrivals.at(rtp));
+        let min = source.delay.get().unwrap_or(delay);
+        let jumped = delay.saturating_sub(min).saturating_abs() > STALE_MAPPING_US || arrivals.rate != rate;
+        let elapsed_ticks = rtp.wrapping_sub(arrivals.rtp) as i32;
         if jumped {
-            (source.arrivals, source.late) = (Some(Line { rtp, at: now, rate }), Floor::default());
-            source.late.take(0, now);
+            (source.arrivals, source.delay) = (Some(Line { rtp, at: now, rate }), MinFilter::default());
+            source.delay.update(0, now);
         } else {
-            // Moved along before half a cycle is over.
+            // Advance the reference point before the timestamp difference can wrap.
             let next = Line {
                 rtp,
                 at: arrivals.at(rtp),
                 rate,
             };
-            source.arrivals = Some(if old.unsigned_abs() > 1 << 29 { next } else { arrivals });
-            source.late.take(late, now);
+            source.arrivals = Some(if elapsed_ticks.unsigned_abs() > 1 << 29 {
+                next
+            } else {
+                arrivals
+            });
+            source.delay.update(delay, now);
         }
         let source = source.clone();
-        let lost = |line: Line| line.at(rtp).saturating_sub(now).saturating_abs() > FAR;
-        if self.said(&source).is_some_and(lost)
+        let is_stale = |line: Line| line.at(rtp).saturating_sub(now).saturating_abs() > STALE_MAPPING_US;
+        if self.reported_mapping(&source).is_some_and(is_stale)
             && let Some(source) = self.source(ssrc)
         {
             source.anchor = None;
         }
     }
 
-    /// A sender report came at `now`: `ntp` (32.32) is the moment of `rtp`.
+    /// Records a sender report received at `now`. `ntp` is in 32.32 fixed point.
     pub fn report(&mut self, ssrc: u32, ntp: u64, rtp: u32, now: i64) {
-        self.clock(ssrc, ntp, rtp, now);
+        self.update_offset(ssrc, ntp, rtp, now);
         if let Some(source) = self.source(ssrc)
-            && now >= source.exact_until
+            && now >= source.abs_capture_until
         {
             source.anchor = Some((ntp, rtp));
         }
     }
 
-    /// A packet said itself that `rtp` was captured at `ntp` by the clock of who captured it, which shows `ahead` (32.32) more
-    /// than the sender's.
+    /// Records an abs-capture-time extension: `rtp` was captured at `ntp` on the capturer's clock, which is `ahead`
+    /// (32.32 fixed point) of the sender's.
     pub fn captured(&mut self, ssrc: u32, ntp: u64, ahead: i64, rtp: u32, now: i64) {
         let ntp = ntp.wrapping_sub(ahead as u64);
-        self.clock(ssrc, ntp, rtp, now);
+        self.update_offset(ssrc, ntp, rtp, now);
         if let Some(source) = self.source(ssrc) {
-            (source.anchor, source.exact_until) = (Some((ntp, rtp)), now.saturating_add(EXACT_FOR));
+            (source.anchor, source.abs_capture_until) = (Some((ntp, rtp)), now.saturating_add(ABS_CAPTURE_TTL_US));
         }
     }
 
-    fn clock(&mut self, ssrc: u32, ntp: u64, rtp: u32, now: i64) {
-        self.first.get_or_insert(ntp);
-        let said = self.micros(ntp);
-        let held = self.sources.iter().find(|s| s.ssrc == ssrc && s.rate != 0);
-        let expected = held.and_then(|source| {
+    fn update_offset(&mut self, ssrc: u32, ntp: u64, rtp: u32, now: i64) {
+        self.first_ntp.get_or_insert(ntp);
+        let reported = self.ntp_to_micros(ntp);
+        let known = self.sources.iter().find(|s| s.ssrc == ssrc && s.rate != 0);
+        let expected = known.and_then(|source| {
             let (ntp, anchor) = source.anchor?;
             let line = Line {
                 rtp: anchor,
-                at: self.micros(ntp),
+                at: self.ntp_to_micros(ntp),
                 rate: source.rate,
             };
             Some(line.at(rtp))
         });
-        if expected.is_some_and(|expected| said.saturating_sub(expected).saturating_abs() > STEP) {
-            self.distance = Floor::default();
+        if expected.is_some_and(|expected| reported.saturating_sub(expected).saturating_abs() > CLOCK_STEP_US) {
+            self.offset = MinFilter::default();
             for source in &mut self.sources {
-                (source.anchor, source.exact_until) = (None, i64::MIN);
+                (source.anchor, source.abs_capture_until) = (None, i64::MIN);
             }
         }
-        self.distance.take(now.saturating_sub(said), now);
+        self.offset.update(now.saturating_sub(reported), now);
     }
 
-    /// A round trip to the seller took so long, µs: half of the least is the least that a report was under way.
-    pub fn round_trip(&mut self, micros: i64, now: i64) {
-        self.round_trip.take(micros.clamp(0, FAR), now);
+    /// Records an RTT sample. Half the minimum RTT is taken as the minimum uplink delay.
+    pub fn round_trip(&mut self, rtt_us: i64, now: i64) {
+        self.round_trip.update(rtt_us.clamp(0, STALE_MAPPING_US), now);
     }
 
-    /// The line of a source: by what the seller said, else by its arrivals.
+    /// The mapping for an SSRC: from its anchor if it has one, otherwise from arrival times.
     pub fn line(&self, ssrc: u32) -> Option<Line> {
         let source = self.sources.iter().find(|s| s.ssrc == ssrc)?;
-        let by_arrival = || Some(source.arrivals?.moved(source.late.least()?));
-        self.said(source).or_else(by_arrival)
+        let by_arrival = || Some(source.arrivals?.moved(source.delay.get()?));
+        self.reported_mapping(source).or_else(by_arrival)
     }
 }
 
-/// How far another node's clock is from ours: asked and answered, the quickest answer is the best.
+/// NTP-style estimate of another node's clock offset. Keeps the sample with the lowest RTT, allowing for drift.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Apart {
-    held: Option<(i64, i64, i64)>,
+    best: Option<(i64, i64, i64)>,
 }
 
 impl Apart {
-    /// Asked at `asked` and answered at `now` by our clock; the other read `theirs` in between.
-    pub fn answered(&mut self, asked: i64, theirs: i64, now: i64) {
-        let trip = now.saturating_sub(asked);
-        if trip < 0 {
+    /// Records an exchange sent at `sent_at` and answered at `now` on our clock, in which the peer's clock read
+    /// `theirs`.
+    pub fn answered(&mut self, sent_at: i64, theirs: i64, now: i64) {
+        let rtt = now.saturating_sub(sent_at);
+        if rtt < 0 {
             return;
         }
-        let better = self.held.is_none_or(|(_, held, since)| {
+        let better = self.best.is_none_or(|(_, best_rtt, since)| {
             let age = now.saturating_sub(since).max(0) / SECOND;
-            trip / 2 <= (held / 2).saturating_add(age.saturating_mul(DRIFT))
+            rtt / 2 <= (best_rtt / 2).saturating_add(age.saturating_mul(MAX_DRIFT_PPM))
         });
         if better {
-            let middle = asked.saturating_add(trip / 2);
-            self.held = Some((theirs.saturating_sub(middle), trip, now));
+            let middle = sent_at.saturating_add(rtt / 2);
+            self.best = Some((theirs.saturating_sub(middle), rtt, now));
         }
     }
 
-    /// What the other clock shows more than ours.
+    /// How far the peer's clock is ahead of ours (µs).
     pub fn ahead(&self) -> Option<i64> {
-        self.held.map(|(ahead, _, _)| ahead)
+        self.best.map(|(ahead, _, _)| ahead)
     }
 }
 
-/// Reads the extension abs-capture-time: when it was captured, and how far ahead of the sender's the capturer's clock is.
+/// Parses the abs-capture-time extension into the capture time and the capturer's clock offset from the sender.
 pub fn abs_capture_time(data: &[u8]) -> Option<(u64, i64)> {
     let (ntp, rest) = data.split_first_chunk::<8>()?;
     let ahead = match rest.len() {

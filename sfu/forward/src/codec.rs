@@ -1,9 +1,9 @@
-//! What a forwarder must know of a payload: does a picture that needs no other start here?
+//! Keyframe detection and resolution parsing from RTP payloads.
 //!
-//! VP8 (RFC 7741), H.264 (RFC 6184), VP9 (RFC 9628), AV1 (the Alliance's RTP payload format, v1.0). Nothing is decoded; anything
-//! unreadable is 'no'.
+//! Covers VP8 (RFC 7741), H.264 (RFC 6184), VP9 (RFC 9628) and AV1 (AOM RTP payload format v1.0). Only headers are
+//! read. A malformed payload counts as not a keyframe.
 
-/// What this service carries.
+/// A codec that the SFU forwards.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Codec {
     /// VP8 video.
@@ -19,15 +19,15 @@ pub enum Codec {
 }
 
 impl Codec {
-    /// All of them.
+    /// Every supported codec.
     pub const ALL: [Codec; 5] = [Codec::Vp8, Codec::H264, Codec::Vp9, Codec::Av1, Codec::Opus];
 
-    /// By its name in SDP, whatever the case.
+    /// Looks up a codec by its SDP encoding name, ignoring case.
     pub fn by_name(name: &str) -> Option<Codec> {
         Codec::ALL.into_iter().find(|c| c.name().eq_ignore_ascii_case(name))
     }
 
-    /// Its name in SDP.
+    /// The SDP encoding name.
     pub fn name(self) -> &'static str {
         match self {
             Codec::Vp8 => "VP8",
@@ -38,28 +38,28 @@ impl Codec {
         }
     }
 
-    /// Video, not audio.
+    /// Whether this is a video codec.
     pub fn is_video(self) -> bool {
         self != Codec::Opus
     }
 
-    /// RTP clock, Hz.
+    /// RTP clock rate in Hz.
     pub fn clock_rate(self) -> u32 {
         if self.is_video() { 90_000 } else { 48_000 }
     }
 
-    /// This packet starts a picture that needs no other.
+    /// Whether this payload is the first packet of a keyframe. Always true for audio.
     pub fn starts_keyframe(self, payload: &[u8]) -> bool {
         match self {
-            Codec::Vp8 => vp8(payload).unwrap_or(false),
-            Codec::H264 => h264(payload).unwrap_or(false),
-            Codec::Vp9 => vp9(payload).unwrap_or(false),
-            Codec::Av1 => av1(payload).unwrap_or(false),
+            Codec::Vp8 => vp8_is_keyframe(payload).unwrap_or(false),
+            Codec::H264 => h264_is_keyframe(payload).unwrap_or(false),
+            Codec::Vp9 => vp9_is_keyframe(payload).unwrap_or(false),
+            Codec::Av1 => av1_is_keyframe(payload).unwrap_or(false),
             Codec::Opus => true,
         }
     }
 
-    /// Width and height of the picture that starts in this packet, where the payload tells them plainly: keyframes of VP8 and VP9.
+    /// Width and height of the VP8 or VP9 keyframe that starts in this packet. `None` for other codecs.
     pub fn size(self, payload: &[u8]) -> Option<(u16, u16)> {
         match self {
             Codec::Vp8 => vp8_size(payload),
@@ -69,7 +69,7 @@ impl Codec {
     }
 }
 
-/// A VP8 payload without its descriptor, if a picture starts in it.
+/// Strips the VP8 payload descriptor. `None` unless the packet starts a frame.
 fn vp8_frame(payload: &[u8]) -> Option<&[u8]> {
     let first = *payload.first()?;
     let mut at = 1;
@@ -81,17 +81,17 @@ fn vp8_frame(payload: &[u8]) -> Option<&[u8]> {
         }
         at += usize::from(extended & 0x40 != 0) + usize::from(extended & 0x30 != 0);
     }
-    // S bit and partition 0: the first packet of the picture.
+    // The first packet of a frame has the S bit set and partition index 0.
     let starts = first & 0x10 != 0 && first & 0x07 == 0;
     payload.get(at..).filter(|_| starts)
 }
 
-fn vp8(payload: &[u8]) -> Option<bool> {
+fn vp8_is_keyframe(payload: &[u8]) -> Option<bool> {
     // The frame tag's lowest bit is 0 for a keyframe.
     Some(*vp8_frame(payload)?.first()? & 0x01 == 0)
 }
 
-/// A keyframe's size: behind its tag and start code, 14 bits each.
+/// A keyframe's width and height follow the frame tag and start code, 14 bits each.
 fn vp8_size(payload: &[u8]) -> Option<(u16, u16)> {
     let frame = vp8_frame(payload)?;
     let size = |at: usize| Some(u16::from_le_bytes([*frame.get(at)?, *frame.get(at + 1)?]) & 0x3fff);
@@ -99,8 +99,8 @@ fn vp8_size(payload: &[u8]) -> Option<(u16, u16)> {
     if key { Some((size(6)?, size(8)?)) } else { None }
 }
 
-/// A picture's size, as the structure before its first packet tells it, else its own header (of 8-bit 4:2:0 video, as browsers
-/// send it).
+/// Reads the resolution from the scalability structure (SS) if present, otherwise from the uncompressed frame header.
+/// The latter assumes profile 0 (8-bit 4:2:0), which browsers send.
 fn vp9_size(payload: &[u8]) -> Option<(u16, u16)> {
     let first = *payload.first()?;
     let mut at = 1;
@@ -120,7 +120,7 @@ fn vp9_size(payload: &[u8]) -> Option<(u16, u16)> {
             u16::from_be_bytes([size[2], size[3]]),
         ));
     }
-    // Marker 2, profile 0, a key frame that is shown; its sync code; colours; then each size, less one, in 16 bits.
+    // Frame marker 2, profile 0, keyframe; sync code; colour config; then width - 1 and height - 1, 16 bits each.
     let header = rest.first_chunk::<9>()?;
     if header[0] & 0xfc != 0x80 || header[1..4] != [0x49, 0x83, 0x42] {
         return None;
@@ -129,38 +129,38 @@ fn vp9_size(payload: &[u8]) -> Option<(u16, u16)> {
     Some((((bits >> 16) as u16).checked_add(1)?, (bits as u16).checked_add(1)?))
 }
 
-/// A unit of H.264 starts a keyframe: the sequence's parameter set, as it comes before one, or an IDR picture's first slice
-/// (`first_mb_in_slice` is 0: Exp-Golomb's one bit). Encoders cut a picture into several slices.
-fn h264_unit(kind: u8, slice: Option<&u8>) -> bool {
+/// Whether a NAL unit starts a keyframe: an SPS, which precedes one, or the first slice of an IDR frame. Encoders split
+/// a frame into several slices. The first has `first_mb_in_slice` = 0, a single 1 bit in Exp-Golomb coding.
+fn nal_starts_keyframe(kind: u8, slice: Option<&u8>) -> bool {
     const SPS: u8 = 7;
     const IDR: u8 = 5;
     kind == SPS || (kind == IDR && slice.is_some_and(|first| first & 0x80 != 0))
 }
 
-fn h264(payload: &[u8]) -> Option<bool> {
+fn h264_is_keyframe(payload: &[u8]) -> Option<bool> {
     match *payload.first()? & 0x1f {
-        // STAP-A: any unit within.
+        // STAP-A: check every aggregated NAL unit.
         24 => {
             let mut rest = payload.get(1..)?;
             while rest.len() > 2 {
                 let length = usize::from(u16::from_be_bytes([rest[0], rest[1]]));
-                if h264_unit(rest[2] & 0x1f, rest.get(3)) {
+                if nal_starts_keyframe(rest[2] & 0x1f, rest.get(3)) {
                     return Some(true);
                 }
                 rest = rest.get(2 + length..)?;
             }
             Some(false)
         }
-        // FU-A: the first fragment tells.
+        // FU-A: only the first fragment counts.
         28 => {
             let fragment = *payload.get(1)?;
-            Some(fragment & 0x80 != 0 && h264_unit(fragment & 0x1f, payload.get(2)))
+            Some(fragment & 0x80 != 0 && nal_starts_keyframe(fragment & 0x1f, payload.get(2)))
         }
-        kind => Some(h264_unit(kind, payload.get(1))),
+        kind => Some(nal_starts_keyframe(kind, payload.get(1))),
     }
 }
 
-fn vp9(payload: &[u8]) -> Option<bool> {
+fn vp9_is_keyframe(payload: &[u8]) -> Option<bool> {
     let first = *payload.first()?;
     let (has_id, inter, has_layers, starts) = (first & 0x80, first & 0x40, first & 0x20, first & 0x08);
     if inter != 0 || starts == 0 {
@@ -173,11 +173,11 @@ fn vp9(payload: &[u8]) -> Option<bool> {
     if has_layers == 0 {
         return Some(true);
     }
-    // The lowest spatial layer starts the picture.
+    // The keyframe starts with spatial layer 0.
     Some((*payload.get(at)? >> 1) & 0x07 == 0)
 }
 
-/// AV1's variable-length number: 7 bits a byte, lowest first; gives how many bytes it takes, too.
+/// Decodes a LEB128 integer. Returns its value and encoded length.
 fn leb128(bytes: &[u8]) -> Option<(usize, usize)> {
     let mut value = 0;
     for (at, byte) in bytes.iter().take(4).enumerate() {
@@ -189,8 +189,8 @@ fn leb128(bytes: &[u8]) -> Option<(usize, usize)> {
     None
 }
 
-/// What an OBU (a unit of AV1) says by itself: its type, and the first byte after its header.
-fn obu(unit: &[u8]) -> Option<(u8, u8)> {
+/// Returns an AV1 OBU's type and its first payload byte.
+fn parse_obu(unit: &[u8]) -> Option<(u8, u8)> {
     let head = *unit.first()?;
     let (extended, sized) = (head & 0x04 != 0, head & 0x02 != 0);
     let mut at = 1 + usize::from(extended);
@@ -200,26 +200,27 @@ fn obu(unit: &[u8]) -> Option<(u8, u8)> {
     Some(((head >> 3) & 0x0f, *unit.get(at)?))
 }
 
-fn av1(payload: &[u8]) -> Option<bool> {
+fn av1_is_keyframe(payload: &[u8]) -> Option<bool> {
     const SEQUENCE_HEADER: u8 = 1;
     const FRAME_HEADER: u8 = 3;
     const FRAME: u8 = 6;
     let aggregation = *payload.first()?;
-    // It goes on with a unit that began in the packet before.
+    // Z bit: continues an OBU from the previous packet.
     if aggregation & 0x80 != 0 {
         return Some(false);
     }
-    // N: the first packet of a coded video sequence.
+    // N bit: first packet of a coded video sequence.
     if aggregation & 0x08 != 0 {
         return Some(true);
     }
-    // A sender that doesn't set N: a sequence header, and behind it a frame that is shown (0) and a key frame (00).
+    // For senders that do not set N: a sequence header, then a frame with `show_existing_frame` = 0 and `frame_type` =
+    // KEY_FRAME.
     let (count, mut rest, mut sequence) = (usize::from((aggregation >> 4) & 0x03), payload.get(1..)?, false);
     let mut index = 0;
     while !rest.is_empty() {
         index += 1;
         let unit = if index == count {
-            // The last of a counted packet has no length before it.
+            // When W gives the OBU count, the last OBU has no length prefix.
             core::mem::take(&mut rest)
         } else {
             let (length, size) = leb128(rest)?;
@@ -227,7 +228,7 @@ fn av1(payload: &[u8]) -> Option<bool> {
             rest = after;
             unit
         };
-        match obu(unit) {
+        match parse_obu(unit) {
             Some((SEQUENCE_HEADER, _)) => sequence = true,
             Some((FRAME_HEADER | FRAME, first)) => return Some(sequence && first >> 5 == 0),
             _ => {}
@@ -256,7 +257,7 @@ mod tests {
         check(Codec::H264, &[0x67, 0x42], true);
         check(Codec::H264, &[0x41, 0x9a], false);
         check(Codec::H264, &[0x78, 0, 2, 0x41, 0x9a, 0, 2, 0x65, 0x88], true);
-        // A picture's first slice, and a later one: alone, together, in fragments.
+        // The first slice of a frame and a later one, as a single NAL unit, in a STAP-A and in an FU-A.
         for (slice, first) in [(0x88, true), (0x42, false)] {
             check(Codec::H264, &[0x65, slice], first);
             check(Codec::H264, &[0x78, 0, 2, 0x65, slice], first);
@@ -271,25 +272,25 @@ mod tests {
 
     #[test]
     fn keyframes_of_av1() {
-        // The sender says it.
+        // With and without the N bit.
         check(Codec::Av1, &[0x18, 0x0a, 0x00], true);
         check(Codec::Av1, &[0x10, 0x32, 0x10], false);
-        // A unit goes on from the packet before: whatever N says.
+        // The Z bit overrides N.
         check(Codec::Av1, &[0x98, 0x0a], false);
-        // It doesn't: a sequence header (type 1) and a key frame (type 6), one with its length, one without.
+        // No N bit: a sequence header (type 1) and a keyframe (type 6), without and with the last length prefix.
         check(Codec::Av1, &[0x20, 0x02, 0x08, 0x00, 0x30, 0x10], true);
         check(Codec::Av1, &[0x00, 0x02, 0x08, 0x00, 0x02, 0x30, 0x10], true);
-        // Sizes within the units, a temporal unit's delimiter (type 2), and an extended header.
+        // OBUs with size fields, a temporal delimiter (type 2) and an extension header.
         check(
             Codec::Av1,
             &[0x30, 0x02, 0x12, 0x00, 0x03, 0x0a, 0x01, 0x00, 0x36, 0x00, 0x01, 0x10],
             true,
         );
-        // Inter, intra-only and one that is shown again.
+        // Inter frame, intra-only frame and `show_existing_frame`.
         check(Codec::Av1, &[0x20, 0x02, 0x08, 0x00, 0x30, 0x30], false);
         check(Codec::Av1, &[0x20, 0x02, 0x08, 0x00, 0x30, 0x50], false);
         check(Codec::Av1, &[0x20, 0x02, 0x08, 0x00, 0x18, 0x80], false);
-        // A frame without a sequence header before it; a header alone; lengths that lie.
+        // A frame without a sequence header, a sequence header alone, and invalid lengths.
         check(Codec::Av1, &[0x10, 0x30, 0x10], false);
         check(Codec::Av1, &[0x10, 0x08, 0x00], false);
         check(Codec::Av1, &[0x00, 0x7f, 0x08], false);
@@ -300,7 +301,7 @@ mod tests {
     #[test]
     fn sizes_of_keyframes() {
         let table: [(Codec, &[u8], Option<(u16, u16)>); 7] = [
-            // 640 x 360; an inter frame; cut.
+            // A 640x360 keyframe, an inter frame and a truncated keyframe.
             (
                 Codec::Vp8,
                 &[0x10, 0x10, 2, 0, 0x9d, 1, 0x2a, 0x80, 2, 0x68, 1],
@@ -308,7 +309,7 @@ mod tests {
             ),
             (Codec::Vp8, &[0x10, 0x11, 2, 0, 0x9d, 1, 0x2a, 0x80, 2, 0x68, 1], None),
             (Codec::Vp8, &[0x10, 0x10, 2, 0, 0x9d, 1, 0x2a, 0x80, 2, 0x68], None),
-            // By the frame's header, 640 x 360: 0x27f and 0x167 behind four bits.
+            // 640x360 from the frame header: 0x27f and 0x167 after four bits of colour config.
             (
                 Codec::Vp9,
                 &[0x88, 1, 0x82, 0x49, 0x83, 0x42, 0x00, 0x27, 0xf0, 0x16, 0x70],
@@ -319,7 +320,7 @@ mod tests {
                 &[0x88, 1, 0x86, 0x49, 0x83, 0x42, 0x00, 0x27, 0xf0, 0x16, 0x70],
                 None,
             ),
-            // By the structure: two layers, of which the second is the picture.
+            // From the scalability structure: the higher of two spatial layers counts.
             (
                 Codec::Vp9,
                 &[0x8a, 1, 0x30, 0, 160, 0, 90, 1, 64, 0, 180],
@@ -334,7 +335,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_payload_is_taken(payload in proptest::collection::vec(any::<u8>(), 0..40)) {
+        fn arbitrary_payloads_never_panic(payload in proptest::collection::vec(any::<u8>(), 0..40)) {
             for codec in Codec::ALL {
                 codec.size(&payload);
                 codec.starts_keyframe(&payload);

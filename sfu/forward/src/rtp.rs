@@ -1,30 +1,31 @@
-//! RTP headers (RFC 3550, RFC 8285): read in place, rewritten into the caller's buffer.
+//! RTP headers (RFC 3550) and header extensions (RFC 8285): zero-copy parsing, and rewriting into the caller's buffer.
 //!
-//! A leg to a viewer has its own payload types, SSRCs and extension ids; a packet is relayed by writing a new header
-//! before the same payload. Extensions whose id isn't mapped are left out: a receiver drops, or misreads, what was
-//! never negotiated with it.
+//! Each subscriber negotiates its own payload types, SSRCs and extension ids, so forwarding writes a new header in
+//! front of the unchanged payload. Unmapped extensions are dropped, because a receiver would discard or misread an id
+//! that it never negotiated.
 
 use alloc::vec::Vec;
 use core::ops::Range;
 
-/// The fixed part of an RTP header.
-pub const FIXED: usize = 12;
+/// Length of the fixed RTP header.
+pub const FIXED_HEADER_LEN: usize = 12;
 
-/// Packets with so much payload are padded to a multiple of so many bytes.
+/// Packets with at least `PAD_MIN_PAYLOAD` bytes of payload are padded to a multiple of `PAD_MULTIPLE` bytes.
 ///
-/// A browser cuts a picture into packets that differ by a byte, larger ones last; neighbours of one size leave in one call
-/// (`outbox`). How much is padded follows from the packet's length alone: what goes out twice must be the same to the byte, or its
-/// encryption would give its key away.
-const LEVEL: (usize, usize) = (400, 8);
+/// Browsers split a frame into packets whose sizes differ by one byte, the larger ones last, and UDP GSO can only batch
+/// packets of equal size. The padding depends on the packet's length alone: a packet that is sent twice must be
+/// byte-identical, or SRTP would reuse its keystream on different plaintext.
+const PAD_MIN_PAYLOAD: usize = 400;
+const PAD_MULTIPLE: usize = 8;
 
-/// Bytes that aren't an RTP packet.
+/// The input is not a valid RTP packet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Malformed;
+pub struct MalformedPacket;
 
-/// A parsed header; ranges index the packet that it was parsed from.
+/// A parsed RTP header. Its ranges index the packet it was parsed from.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Header {
-    /// Last packet of a picture (video), first of a talk spurt (audio).
+    /// Marks the last packet of a video frame, or the first of an audio talkspurt.
     pub marker: bool,
     /// Payload type.
     pub payload_type: u8,
@@ -34,30 +35,30 @@ pub struct Header {
     pub timestamp: u32,
     /// Synchronization source.
     pub ssrc: u32,
-    /// Extension profile (0xBEDE: one-byte form, 0x1000: two-byte form) and where its elements lie.
+    /// Extension profile (0xBEDE: one-byte form, 0x1000: two-byte form) and the range of its elements.
     pub extension: Option<(u16, Range<usize>)>,
-    /// Where the payload lies, padding excluded.
+    /// Range of the payload, without padding.
     pub payload: Range<usize>,
 }
 
-fn u16_at(raw: &[u8], at: usize) -> Result<u16, Malformed> {
-    let bytes = raw.get(at..at + 2).ok_or(Malformed)?;
+fn u16_at(raw: &[u8], at: usize) -> Result<u16, MalformedPacket> {
+    let bytes = raw.get(at..at + 2).ok_or(MalformedPacket)?;
     Ok(u16::from_be_bytes([bytes[0], bytes[1]]))
 }
 
-fn u32_at(raw: &[u8], at: usize) -> Result<u32, Malformed> {
-    let bytes = raw.get(at..at + 4).ok_or(Malformed)?;
+fn u32_at(raw: &[u8], at: usize) -> Result<u32, MalformedPacket> {
+    let bytes = raw.get(at..at + 4).ok_or(MalformedPacket)?;
     Ok(u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]))
 }
 
 impl Header {
-    /// Reads a header. Total: any bytes give a header whose ranges lie inside, or `Malformed`.
-    pub fn parse(raw: &[u8]) -> Result<Header, Malformed> {
+    /// Parses a header. Never panics, and the returned ranges are always in bounds.
+    pub fn parse(raw: &[u8]) -> Result<Header, MalformedPacket> {
         let (first, second) = match raw {
             [first, second, ..] if first >> 6 == 2 => (*first, *second),
-            _ => return Err(Malformed),
+            _ => return Err(MalformedPacket),
         };
-        let mut at = FIXED + usize::from(first & 0x0f) * 4;
+        let mut at = FIXED_HEADER_LEN + usize::from(first & 0x0f) * 4;
         let mut extension = None;
         if first & 0x10 != 0 {
             let profile = u16_at(raw, at)?;
@@ -66,13 +67,13 @@ impl Header {
             at += 4 + length;
         }
         let padding = if first & 0x20 != 0 {
-            usize::from(*raw.last().ok_or(Malformed)?)
+            usize::from(*raw.last().ok_or(MalformedPacket)?)
         } else {
             0
         };
-        let end = raw.len().checked_sub(padding).ok_or(Malformed)?;
+        let end = raw.len().checked_sub(padding).ok_or(MalformedPacket)?;
         if end < at || (first & 0x20 != 0 && padding == 0) {
-            return Err(Malformed);
+            return Err(MalformedPacket);
         }
         Ok(Header {
             marker: second & 0x80 != 0,
@@ -85,17 +86,17 @@ impl Header {
         })
     }
 
-    /// The extension elements (id, data), in order; ends at the first that doesn't fit.
-    pub fn elements<'a>(&self, raw: &'a [u8]) -> Elements<'a> {
+    /// Iterates over the extension elements as (id, data), stopping at the first truncated one.
+    pub fn elements<'a>(&self, raw: &'a [u8]) -> ExtensionElements<'a> {
         match &self.extension {
-            Some((profile, range)) => Elements {
+            Some((profile, range)) => ExtensionElements {
                 two_byte: profile & 0xfff0 == 0x1000,
                 rest: match profile {
                     0xbede | 0x1000..=0x100f => raw.get(range.clone()).unwrap_or(&[]),
                     _ => &[],
                 },
             },
-            None => Elements {
+            None => ExtensionElements {
                 two_byte: false,
                 rest: &[],
             },
@@ -104,12 +105,12 @@ impl Header {
 }
 
 /// Iterator over extension elements.
-pub struct Elements<'a> {
+pub struct ExtensionElements<'a> {
     two_byte: bool,
     rest: &'a [u8],
 }
 
-impl<'a> Iterator for Elements<'a> {
+impl<'a> Iterator for ExtensionElements<'a> {
     type Item = (u8, &'a [u8]);
 
     fn next(&mut self) -> Option<(u8, &'a [u8])> {
@@ -139,17 +140,17 @@ impl<'a> Iterator for Elements<'a> {
     }
 }
 
-/// Which extension of the source leg has which id on the target leg; what isn't mapped is left out.
+/// Maps the publisher's header extension ids to a subscriber's. Unmapped extensions are dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Extensions {
     to: [u8; 16],
 }
 
 impl Extensions {
-    /// Nothing passes.
+    /// Drops every extension.
     pub const NONE: Extensions = Extensions { to: [0; 16] };
 
-    /// Lets `from` (1..=14) pass as `to` (1..=14); other ids are ignored.
+    /// Forwards extension `from` as `to`. Does nothing unless both ids are in 1..=14.
     pub fn map(mut self, from: u8, to: u8) -> Extensions {
         if (1..=14).contains(&from) && (1..=14).contains(&to) {
             self.to[usize::from(from)] = to;
@@ -162,32 +163,32 @@ impl Extensions {
     }
 }
 
-/// What a leg puts into the header in place of the source's.
+/// The header fields that replace the publisher's for one subscriber.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Stamp {
-    /// The leg's payload type.
+    /// Outgoing payload type.
     pub payload_type: u8,
-    /// The leg's sequence number.
+    /// Outgoing sequence number.
     pub sequence: u16,
-    /// The leg's timestamp.
+    /// Outgoing timestamp.
     pub timestamp: u32,
-    /// The leg's SSRC.
+    /// Outgoing SSRC.
     pub ssrc: u32,
-    /// Its transport-wide number, where the leg counts: the extension's id (1..=14), and the number.
+    /// TWCC extension id (1..=14) and transport-wide sequence number, if the subscriber negotiated TWCC.
     pub transport: Option<(u8, u16)>,
 }
 
-fn fixed(header: &Header, stamp: Stamp, out: &mut Vec<u8>) {
+fn write_fixed_header(header: &Header, rewritten: Stamp, out: &mut Vec<u8>) {
     out.push(0x80);
-    out.push((u8::from(header.marker) << 7) | (stamp.payload_type & 0x7f));
-    out.extend_from_slice(&stamp.sequence.to_be_bytes());
-    out.extend_from_slice(&stamp.timestamp.to_be_bytes());
-    out.extend_from_slice(&stamp.ssrc.to_be_bytes());
+    out.push((u8::from(header.marker) << 7) | (rewritten.payload_type & 0x7f));
+    out.extend_from_slice(&rewritten.sequence.to_be_bytes());
+    out.extend_from_slice(&rewritten.timestamp.to_be_bytes());
+    out.extend_from_slice(&rewritten.ssrc.to_be_bytes());
 }
 
-/// Appends a transport-wide number as the only, or the next, element of a header's extension that started at `start`.
-fn count(stamp: Stamp, start: usize, out: &mut Vec<u8>) {
-    if let Some((id @ 1..=14, number)) = stamp.transport {
+/// Appends the TWCC element, if any, to the extension block at `start`.
+fn write_twcc(rewritten: Stamp, start: usize, out: &mut Vec<u8>) {
+    if let Some((id @ 1..=14, number)) = rewritten.transport {
         begin_extension(start, out);
         out.push((id << 4) | 1);
         out.extend_from_slice(&number.to_be_bytes());
@@ -200,7 +201,7 @@ fn begin_extension(start: usize, out: &mut Vec<u8>) {
     }
 }
 
-/// Pads the extension that started at `start`, if there is one, and says so in the header that started at `begin`.
+/// If there is an extension block at `start`, pads it, fills in its length and sets the X bit of the header at `begin`.
 fn end_extension(begin: usize, start: usize, out: &mut Vec<u8>) {
     if out.len() == start {
         return;
@@ -213,13 +214,13 @@ fn end_extension(begin: usize, start: usize, out: &mut Vec<u8>) {
     out[begin] |= 0x10;
 }
 
-/// Appends the packet as one of a retransmission stream (RFC 4588): `stamp` is that stream's, `original` the number under which
-/// the packet went out first. Gives the length of its header.
-pub fn rewrite_again(raw: &[u8], header: &Header, stamp: Stamp, original: u16, out: &mut Vec<u8>) -> usize {
+/// Appends the packet in RTX format (RFC 4588) and returns the header length. `rewritten` holds the RTX stream's header
+/// fields, and `original` is the sequence number of the first transmission.
+pub fn rewrite_again(raw: &[u8], header: &Header, rewritten: Stamp, original: u16, out: &mut Vec<u8>) -> usize {
     let begin = out.len();
-    fixed(header, stamp, out);
+    write_fixed_header(header, rewritten, out);
     let start = out.len();
-    count(stamp, start, out);
+    write_twcc(rewritten, start, out);
     end_extension(begin, start, out);
     let length = out.len() - begin;
     out.extend_from_slice(&original.to_be_bytes());
@@ -227,9 +228,9 @@ pub fn rewrite_again(raw: &[u8], header: &Header, stamp: Stamp, original: u16, o
     length
 }
 
-/// Pads the packet that starts at `begin` to its level.
-fn level(begin: usize, out: &mut Vec<u8>) {
-    let end = begin + (out.len() - begin).next_multiple_of(LEVEL.1);
+/// Pads the packet at `begin` to a multiple of `PAD_MULTIPLE`.
+fn pad(begin: usize, out: &mut Vec<u8>) {
+    let end = begin + (out.len() - begin).next_multiple_of(PAD_MULTIPLE);
     let padding = end - out.len();
     if padding > 0 {
         out.resize(end - 1, 0);
@@ -238,16 +239,16 @@ fn level(begin: usize, out: &mut Vec<u8>) {
     }
 }
 
-/// Appends the packet anew to `out`: the leg's header, mapped extensions, the same payload. Contributing sources and the source's
-/// padding are left out. Gives the length of its header.
-pub fn rewrite(raw: &[u8], header: &Header, stamp: Stamp, extensions: &Extensions, out: &mut Vec<u8>) -> usize {
+/// Appends the packet to `out` with a rewritten header and the mapped extensions, and returns the header length. CSRCs
+/// and the publisher's padding are dropped.
+pub fn rewrite(raw: &[u8], header: &Header, rewritten: Stamp, extensions: &Extensions, out: &mut Vec<u8>) -> usize {
     let begin = out.len();
-    fixed(header, stamp, out);
+    write_fixed_header(header, rewritten, out);
     let start = out.len();
     if *extensions != Extensions::NONE {
         for (id, data) in header.elements(raw) {
             let target = extensions.target(id);
-            // The one-byte form holds 1 to 16 bytes; what is longer or empty is left out with the unmapped.
+            // The one-byte form holds 1 to 16 bytes, so empty and longer elements are dropped too.
             if target != 0 && (1..=16).contains(&data.len()) {
                 begin_extension(start, out);
                 out.push((target << 4) | (data.len() as u8 - 1));
@@ -255,13 +256,13 @@ pub fn rewrite(raw: &[u8], header: &Header, stamp: Stamp, extensions: &Extension
             }
         }
     }
-    count(stamp, start, out);
+    write_twcc(rewritten, start, out);
     end_extension(begin, start, out);
     let length = out.len() - begin;
     let payload = raw.get(header.payload.clone()).unwrap_or(&[]);
     out.extend_from_slice(payload);
-    if payload.len() >= LEVEL.0 {
-        level(begin, out);
+    if payload.len() >= PAD_MIN_PAYLOAD {
+        pad(begin, out);
     }
     length
 }
@@ -283,7 +284,7 @@ mod tests {
         raw
     }
 
-    const STAMP: Stamp = Stamp {
+    const REWRITTEN: Stamp = Stamp {
         payload_type: 102,
         sequence: 65_535,
         timestamp: 4,
@@ -292,7 +293,7 @@ mod tests {
     };
 
     #[test]
-    fn header_is_read_as_it_stands() {
+    fn parses_the_fixed_header() {
         let raw = packet(&[], b"abc");
         let header = Header::parse(&raw).unwrap();
         assert_eq!((header.marker, header.payload_type, header.sequence), (true, 96, 7));
@@ -300,40 +301,46 @@ mod tests {
     }
 
     #[test]
-    fn unmapped_extensions_are_left_out_mapped_ones_change_their_id() {
+    fn drops_unmapped_extensions_and_renumbers_mapped_ones() {
         // Ids 3 (two bytes) and 4 (one byte), padded to two words.
         let raw = packet(&[0xbe, 0xde, 0, 2, 0x31, 1, 2, 0x40, 9, 0, 0, 0], b"xyz");
         let header = Header::parse(&raw).unwrap();
         let mut out = Vec::new();
-        rewrite(&raw, &header, STAMP, &Extensions::NONE.map(4, 7), &mut out);
-        let again = Header::parse(&out).unwrap();
-        assert_eq!(again.elements(&out).collect::<Vec<_>>(), vec![(7, &[9u8][..])]);
-        assert_eq!(&out[again.payload], b"xyz");
+        rewrite(&raw, &header, REWRITTEN, &Extensions::NONE.map(4, 7), &mut out);
+        let parsed = Header::parse(&out).unwrap();
+        assert_eq!(parsed.elements(&out).collect::<Vec<_>>(), vec![(7, &[9u8][..])]);
+        assert_eq!(&out[parsed.payload], b"xyz");
         let before = out.clone();
-        let length = rewrite(&raw, &header, STAMP, &Extensions::NONE, &mut out);
-        assert_eq!((length, out.len()), (FIXED, before.len() + FIXED + 3));
-        assert!(out.starts_with(&before), "what was there stays");
+        let length = rewrite(&raw, &header, REWRITTEN, &Extensions::NONE, &mut out);
+        assert_eq!(
+            (length, out.len()),
+            (FIXED_HEADER_LEN, before.len() + FIXED_HEADER_LEN + 3)
+        );
+        assert!(out.starts_with(&before), "earlier output is preserved");
     }
 
     #[test]
-    fn a_packet_that_goes_again_leads_with_its_first_number() {
+    fn rtx_payload_starts_with_the_original_sequence_number() {
         let raw = packet(&[0xbe, 0xde, 0, 1, 0x40, 9, 0, 0], b"xyz");
         let header = Header::parse(&raw).unwrap();
         let mut out = b"before".to_vec();
-        assert_eq!(rewrite_again(&raw, &header, STAMP, 0x0102, &mut out), FIXED);
-        let again = Header::parse(&out[6..]).unwrap();
-        assert_eq!((again.ssrc, again.payload_type, again.sequence), (5, 102, 65_535));
-        assert_eq!((again.timestamp, again.marker), (4, true));
-        assert_eq!(&out[6..][again.payload], b"\x01\x02xyz");
+        assert_eq!(
+            rewrite_again(&raw, &header, REWRITTEN, 0x0102, &mut out),
+            FIXED_HEADER_LEN
+        );
+        let parsed = Header::parse(&out[6..]).unwrap();
+        assert_eq!((parsed.ssrc, parsed.payload_type, parsed.sequence), (5, 102, 65_535));
+        assert_eq!((parsed.timestamp, parsed.marker), (4, true));
+        assert_eq!(&out[6..][parsed.payload], b"\x01\x02xyz");
     }
 
     #[test]
-    fn a_leg_that_counts_writes_its_number_beside_what_is_mapped() {
+    fn twcc_extension_follows_the_mapped_extensions() {
         let raw = packet(&[0xbe, 0xde, 0, 1, 0x40, 9, 0, 0], b"xyz");
         let header = Header::parse(&raw).unwrap();
-        let stamp = Stamp {
+        let rewritten = Stamp {
             transport: Some((3, 0x0102)),
-            ..STAMP
+            ..REWRITTEN
         };
         let number = (3, &[1u8, 2][..]);
         for (extensions, expect) in [
@@ -341,20 +348,23 @@ mod tests {
             (Extensions::NONE.map(4, 7), vec![(7, &[9u8][..]), number]),
         ] {
             let mut out = Vec::new();
-            let length = rewrite(&raw, &header, stamp, &extensions, &mut out);
-            let again = Header::parse(&out).unwrap();
-            assert_eq!(again.elements(&out).collect::<Vec<_>>(), expect);
-            assert_eq!((again.payload.start, &out[again.payload]), (length, &b"xyz"[..]));
+            let length = rewrite(&raw, &header, rewritten, &extensions, &mut out);
+            let parsed = Header::parse(&out).unwrap();
+            assert_eq!(parsed.elements(&out).collect::<Vec<_>>(), expect);
+            assert_eq!((parsed.payload.start, &out[parsed.payload]), (length, &b"xyz"[..]));
         }
         let mut out = Vec::new();
-        let length = rewrite_again(&raw, &header, stamp, 7, &mut out);
-        let again = Header::parse(&out).unwrap();
-        assert_eq!(again.elements(&out).collect::<Vec<_>>(), [number]);
-        assert_eq!((again.payload.start, &out[again.payload]), (length, &b"\0\x07xyz"[..]));
+        let length = rewrite_again(&raw, &header, rewritten, 7, &mut out);
+        let parsed = Header::parse(&out).unwrap();
+        assert_eq!(parsed.elements(&out).collect::<Vec<_>>(), [number]);
+        assert_eq!(
+            (parsed.payload.start, &out[parsed.payload]),
+            (length, &b"\0\x07xyz"[..])
+        );
     }
 
     #[test]
-    fn packets_that_differ_by_a_byte_leave_with_one_length() {
+    fn pads_large_packets_to_a_multiple_of_eight() {
         let sizes = [
             (399, 411),
             (400, 416),
@@ -366,51 +376,57 @@ mod tests {
         for (payload, expect) in sizes {
             let raw = packet(&[], &vec![7; payload]);
             let mut out = b"before".to_vec();
-            rewrite(&raw, &Header::parse(&raw).unwrap(), STAMP, &Extensions::NONE, &mut out);
+            rewrite(
+                &raw,
+                &Header::parse(&raw).unwrap(),
+                REWRITTEN,
+                &Extensions::NONE,
+                &mut out,
+            );
             assert_eq!(out.len() - 6, expect, "payload of {payload}");
-            let again = Header::parse(&out[6..]).unwrap();
-            assert_eq!(out[6..][again.payload], vec![7; payload]);
+            let parsed = Header::parse(&out[6..]).unwrap();
+            assert_eq!(out[6..][parsed.payload], vec![7; payload]);
         }
     }
 
     #[test]
-    fn what_is_not_rtp_is_refused() {
+    fn rejects_malformed_packets() {
         for bad in [&[][..], &[0x80], &[0x00; 20], &[0x90; 12], &[0x8f; 13], &[0xa0; 12]] {
-            let refused = Header::parse(bad).is_err();
-            assert!(refused, "{bad:?}");
+            let rejected = Header::parse(bad).is_err();
+            assert!(rejected, "{bad:?}");
         }
     }
 
     proptest! {
         #[test]
-        fn parsing_never_panics_and_ranges_lie_inside(raw in proptest::collection::vec(any::<u8>(), 0..80)) {
+        fn parsing_never_panics_and_ranges_are_in_bounds(raw in proptest::collection::vec(any::<u8>(), 0..80)) {
             if let Ok(header) = Header::parse(&raw) {
                 prop_assert!(header.payload.end <= raw.len());
                 header.elements(&raw).count();
                 let mut out = Vec::new();
-                rewrite(&raw, &header, STAMP, &Extensions::NONE.map(1, 2).map(3, 3), &mut out);
-                let again = Header::parse(&out);
-                prop_assert!(again.is_ok());
+                rewrite(&raw, &header, REWRITTEN, &Extensions::NONE.map(1, 2).map(3, 3), &mut out);
+                let parsed = Header::parse(&out);
+                prop_assert!(parsed.is_ok());
             }
         }
 
         #[test]
-        fn payload_and_marker_survive_all_else_is_the_legs(
+        fn rewrite_keeps_payload_and_marker_and_replaces_the_rest(
             payload in proptest::collection::vec(any::<u8>(), 0..60), marker: bool, sequence: u16, timestamp: u32,
             ssrc: u32, payload_type in 0u8..128,
         ) {
             let mut raw = packet(&[0xbe, 0xde, 0, 1, 0x12, 1, 2, 3], &payload);
             raw[1] = (u8::from(marker) << 7) | 96;
-            let stamp = Stamp { payload_type, sequence, timestamp, ssrc, transport: None };
+            let rewritten = Stamp { payload_type, sequence, timestamp, ssrc, transport: None };
             let header = Header::parse(&raw).unwrap();
             let mut out = Vec::new();
-            rewrite(&raw, &header, stamp, &Extensions::NONE.map(1, 5), &mut out);
-            let again = Header::parse(&out).unwrap();
-            prop_assert_eq!(&out[again.payload.clone()], &payload[..]);
-            prop_assert_eq!(again.marker, marker);
-            let got = Stamp { payload_type: again.payload_type, sequence: again.sequence,
-                timestamp: again.timestamp, ssrc: again.ssrc, transport: None };
-            prop_assert_eq!(got, stamp);
+            rewrite(&raw, &header, rewritten, &Extensions::NONE.map(1, 5), &mut out);
+            let parsed = Header::parse(&out).unwrap();
+            prop_assert_eq!(&out[parsed.payload.clone()], &payload[..]);
+            prop_assert_eq!(parsed.marker, marker);
+            let got = Stamp { payload_type: parsed.payload_type, sequence: parsed.sequence,
+                timestamp: parsed.timestamp, ssrc: parsed.ssrc, transport: None };
+            prop_assert_eq!(got, rewritten);
         }
     }
 }

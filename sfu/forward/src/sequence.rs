@@ -1,13 +1,14 @@
-//! Sequence numbers that wrap at 2^16 on the wire and never wrap here.
+//! Unwrapping of 16-bit and 32-bit sequence numbers into 64-bit extended sequence numbers.
 
-/// Extends 16-bit sequence numbers to 64 bits, by the nearest to the newest seen.
+/// Extends 16-bit sequence numbers to 64 bits, choosing the value nearest to the highest seen so far.
 #[derive(Clone, Debug, Default)]
 pub struct Unwrap {
     newest: Option<u64>,
 }
 
 impl Unwrap {
-    /// The extended number. The first starts in the second cycle, so that a packet before it still has a number.
+    /// Returns the extended sequence number. Numbering starts in the second cycle, so that a reordered packet from
+    /// before the first does not underflow.
     pub fn extend(&mut self, sequence: u16) -> u64 {
         let extended = match self.newest {
             None => (1 << 16) + u64::from(sequence),

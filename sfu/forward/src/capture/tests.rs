@@ -1,4 +1,4 @@
-//! Tables and properties of the capture line.
+//! Table and property tests of the RTP-to-capture-time mapping.
 
 #![allow(clippy::unwrap_used)]
 use super::*;
@@ -6,19 +6,19 @@ use proptest::prelude::*;
 
 const VIDEO: u32 = 1;
 const AUDIO: u32 = 2;
-/// The seller's clock shows this when ours shows 0.
-const THEIRS: u64 = 3_900_000_000 << 32;
+/// The publisher's NTP time when our clock reads 0.
+const NTP_AT_ZERO: u64 = 3_900_000_000 << 32;
 
-/// The seller's NTP time at our instant, if the clocks keep the same pace.
+/// The publisher's NTP time at our time `at`, assuming no drift.
 fn ntp(at: i64) -> u64 {
-    THEIRS.wrapping_add(((i128::from(at) << 32) / i128::from(SECOND)) as u64)
+    NTP_AT_ZERO.wrapping_add(((i128::from(at) << 32) / i128::from(SECOND)) as u64)
 }
 
 fn ms(ms: i64) -> i64 {
     ms * 1_000
 }
 
-/// A seller whose video and sound started at our instant 0 with these RTP times.
+/// SSRC, clock rate and RTP timestamp at time 0 of each track.
 const RTP: [(u32, u32, u32); 2] = [(VIDEO, 90_000, 4_294_000_000), (AUDIO, 48_000, 77)];
 
 fn rtp(ssrc: u32, at: i64) -> u32 {
@@ -31,31 +31,31 @@ fn rtp(ssrc: u32, at: i64) -> u32 {
     .rtp(at)
 }
 
-/// A packet captured at `at`, under way for `way`.
-fn packet(seller: &mut Seller, ssrc: u32, at: i64, way: i64) {
+/// Delivers a packet captured at `at` after `delay`.
+fn packet(publisher: &mut Seller, ssrc: u32, at: i64, delay: i64) {
     let rate = RTP.into_iter().find(|t| t.0 == ssrc).unwrap().1;
-    seller.packet(ssrc, rate, rtp(ssrc, at), at + way);
+    publisher.packet(ssrc, rate, rtp(ssrc, at), at + delay);
 }
 
-fn report(seller: &mut Seller, ssrc: u32, at: i64, way: i64) {
-    seller.report(ssrc, ntp(at), rtp(ssrc, at), at + way);
+fn report(publisher: &mut Seller, ssrc: u32, at: i64, delay: i64) {
+    publisher.report(ssrc, ntp(at), rtp(ssrc, at), at + delay);
 }
 
-/// How far a seller's track is placed from where it was captured.
-fn error(seller: &Seller, ssrc: u32, at: i64) -> i64 {
-    seller.line(ssrc).unwrap().at(rtp(ssrc, at)) - at
+/// Estimated minus true capture time.
+fn error(publisher: &Seller, ssrc: u32, at: i64) -> i64 {
+    publisher.line(ssrc).unwrap().at(rtp(ssrc, at)) - at
 }
 
 #[track_caller]
-fn check(seller: &Seller, at: i64, video: i64, audio: i64) {
-    let errors = [error(seller, VIDEO, at), error(seller, AUDIO, at)];
+fn check(publisher: &Seller, at: i64, video: i64, audio: i64) {
+    let errors = [error(publisher, VIDEO, at), error(publisher, AUDIO, at)];
     for (error, expect) in errors.into_iter().zip([video, audio]) {
         assert!((error - expect).abs() <= 30, "{errors:?}, not {:?}", [video, audio]);
     }
 }
 
 #[test]
-fn a_line_leads_there_and_back() {
+fn mapping_round_trips() {
     let line = Line {
         rtp: u32::MAX,
         at: 5_000,
@@ -73,28 +73,28 @@ fn a_line_leads_there_and_back() {
 }
 
 #[test]
-fn sound_that_is_held_up_stands_on_the_same_line_as_the_picture() {
-    let mut seller = Seller::default();
+fn delayed_audio_stays_in_sync_with_video() {
+    let mut publisher = Seller::default();
     for second in 0..5 {
-        packet(&mut seller, VIDEO, ms(second * 1_000), ms(10));
-        packet(&mut seller, AUDIO, ms(second * 1_000), ms(90));
+        packet(&mut publisher, VIDEO, ms(second * 1_000), ms(10));
+        packet(&mut publisher, AUDIO, ms(second * 1_000), ms(90));
     }
-    // Nothing was said yet: what is known is when they came.
-    check(&seller, ms(5_000), ms(10), ms(90));
-    report(&mut seller, AUDIO, ms(5_000), ms(90));
-    report(&mut seller, VIDEO, ms(5_000), ms(10));
-    check(&seller, ms(6_000), ms(10), ms(10));
-    seller.round_trip(ms(20), ms(5_000));
-    seller.round_trip(ms(300), ms(5_500));
-    check(&seller, ms(6_000), 0, 0);
+    // Without sender reports, only arrival times are known.
+    check(&publisher, ms(5_000), ms(10), ms(90));
+    report(&mut publisher, AUDIO, ms(5_000), ms(90));
+    report(&mut publisher, VIDEO, ms(5_000), ms(10));
+    check(&publisher, ms(6_000), ms(10), ms(10));
+    publisher.round_trip(ms(20), ms(5_000));
+    publisher.round_trip(ms(300), ms(5_500));
+    check(&publisher, ms(6_000), 0, 0);
 }
 
 #[test]
-fn jitter_moves_nothing_and_a_quicker_report_does() {
-    let mut seller = Seller::default();
-    packet(&mut seller, VIDEO, 0, 0);
-    packet(&mut seller, AUDIO, 0, 0);
-    for (second, way, expect) in [
+fn only_a_faster_report_changes_the_offset() {
+    let mut publisher = Seller::default();
+    packet(&mut publisher, VIDEO, 0, 0);
+    packet(&mut publisher, AUDIO, 0, 0);
+    for (second, delay, expect) in [
         (1, 40, 40),
         (2, 20, 20),
         (3, 500, 20),
@@ -102,54 +102,54 @@ fn jitter_moves_nothing_and_a_quicker_report_does() {
         (5, 5, 5),
         (6, 90, 5),
     ] {
-        report(&mut seller, VIDEO, ms(second * 1_000), ms(way));
-        report(&mut seller, AUDIO, ms(second * 1_000), ms(way + 3));
-        check(&seller, ms(second * 1_000), ms(expect), ms(expect));
+        report(&mut publisher, VIDEO, ms(second * 1_000), ms(delay));
+        report(&mut publisher, AUDIO, ms(second * 1_000), ms(delay + 3));
+        check(&publisher, ms(second * 1_000), ms(expect), ms(expect));
     }
 }
 
 #[test]
-fn a_clock_that_was_set_is_believed_at_once() {
-    let mut seller = Seller::default();
-    packet(&mut seller, VIDEO, 0, 0);
-    packet(&mut seller, AUDIO, 0, 0);
-    report(&mut seller, VIDEO, ms(1_000), ms(5));
-    report(&mut seller, AUDIO, ms(1_000), ms(5));
-    // An hour back and an hour ahead: the RTP clock went on.
+fn follows_a_clock_step_immediately() {
+    let mut publisher = Seller::default();
+    packet(&mut publisher, VIDEO, 0, 0);
+    packet(&mut publisher, AUDIO, 0, 0);
+    report(&mut publisher, VIDEO, ms(1_000), ms(5));
+    report(&mut publisher, AUDIO, ms(1_000), ms(5));
+    // The NTP clock steps an hour back, then an hour ahead. The RTP clock is unaffected.
     for (at, shift) in [(2_000, -3_600_000), (3_000, 3_600_000)] {
-        let said = ntp(ms(at + shift));
-        seller.report(VIDEO, said, rtp(VIDEO, ms(at)), ms(at + 5));
-        seller.report(AUDIO, said, rtp(AUDIO, ms(at)), ms(at + 5));
-        check(&seller, ms(at), ms(5), ms(5));
+        let reported = ntp(ms(at + shift));
+        publisher.report(VIDEO, reported, rtp(VIDEO, ms(at)), ms(at + 5));
+        publisher.report(AUDIO, reported, rtp(AUDIO, ms(at)), ms(at + 5));
+        check(&publisher, ms(at), ms(5), ms(5));
     }
 }
 
 #[test]
-fn rtp_time_that_jumped_is_placed_by_arrival_until_the_next_report() {
-    let mut seller = Seller::default();
-    packet(&mut seller, VIDEO, 0, ms(5));
-    report(&mut seller, VIDEO, 0, ms(5));
-    seller.packet(VIDEO, 90_000, 1 << 20, ms(40));
-    let line = seller.line(VIDEO).unwrap();
+fn timestamp_jump_falls_back_to_arrival_time_until_the_next_report() {
+    let mut publisher = Seller::default();
+    packet(&mut publisher, VIDEO, 0, ms(5));
+    report(&mut publisher, VIDEO, 0, ms(5));
+    publisher.packet(VIDEO, 90_000, 1 << 20, ms(40));
+    let line = publisher.line(VIDEO).unwrap();
     assert_eq!(line.at(1 << 20), ms(40));
-    seller.report(VIDEO, ntp(ms(1_000)), (1 << 20) + 90_000, ms(1_005));
-    assert_eq!(seller.line(VIDEO).unwrap().at((1 << 20) + 90_000), ms(1_005));
+    publisher.report(VIDEO, ntp(ms(1_000)), (1 << 20) + 90_000, ms(1_005));
+    assert_eq!(publisher.line(VIDEO).unwrap().at((1 << 20) + 90_000), ms(1_005));
 }
 
 #[test]
-fn what_packets_say_themselves_counts_more_than_reports() {
-    let mut seller = Seller::default();
-    packet(&mut seller, VIDEO, 0, ms(5));
-    report(&mut seller, VIDEO, 0, ms(5));
-    // The capturer's clock is a second ahead of the sender's; the picture is 30 ms older than the report says.
+fn abs_capture_time_overrides_sender_reports() {
+    let mut publisher = Seller::default();
+    packet(&mut publisher, VIDEO, 0, ms(5));
+    report(&mut publisher, VIDEO, 0, ms(5));
+    // The capturer's clock is a second ahead of the sender's, and the frame is 30 ms older than the report implies.
     let ahead = 1i64 << 32;
     let captured = ntp(ms(100 - 30)).wrapping_add(ahead as u64);
-    seller.captured(VIDEO, captured, ahead, rtp(VIDEO, ms(100)), ms(105));
-    assert!((error(&seller, VIDEO, ms(100)) - ms(5 - 30)).abs() <= 30);
-    report(&mut seller, VIDEO, ms(1_000), ms(5));
-    assert!((error(&seller, VIDEO, ms(1_000)) - ms(5 - 30)).abs() <= 30);
-    report(&mut seller, VIDEO, ms(11_000), ms(5));
-    assert!((error(&seller, VIDEO, ms(11_000)) - ms(5)).abs() <= 30);
+    publisher.captured(VIDEO, captured, ahead, rtp(VIDEO, ms(100)), ms(105));
+    assert!((error(&publisher, VIDEO, ms(100)) - ms(5 - 30)).abs() <= 30);
+    report(&mut publisher, VIDEO, ms(1_000), ms(5));
+    assert!((error(&publisher, VIDEO, ms(1_000)) - ms(5 - 30)).abs() <= 30);
+    report(&mut publisher, VIDEO, ms(11_000), ms(5));
+    assert!((error(&publisher, VIDEO, ms(11_000)) - ms(5)).abs() <= 30);
 }
 
 #[test]
@@ -165,68 +165,68 @@ fn abs_capture_time_is_eight_bytes_or_sixteen() {
 
 #[test]
 fn sources_are_bounded() {
-    let mut seller = Seller::default();
+    let mut publisher = Seller::default();
     for ssrc in 0..1_000 {
-        seller.packet(ssrc, 90_000, 0, 0);
-        seller.report(ssrc, 1, 0, 0);
+        publisher.packet(ssrc, 90_000, 0, 0);
+        publisher.report(ssrc, 1, 0, 0);
     }
-    assert_eq!(seller.sources.len(), SOURCES_MAX);
-    assert_eq!(seller.line(999), None);
+    assert_eq!(publisher.sources.len(), SOURCES_MAX);
+    assert_eq!(publisher.line(999), None);
 }
 
 #[test]
-fn the_quickest_answer_tells_the_distance_and_ages() {
-    let mut apart = Apart::default();
-    assert_eq!(apart.ahead(), None);
-    // Asked at, theirs, answered at; what is believed then.
-    for (asked, theirs, now, expect) in [
+fn clock_offset_uses_the_lowest_rtt_and_follows_drift() {
+    let mut offset = Apart::default();
+    assert_eq!(offset.ahead(), None);
+    // Request time, peer's reading, response time, expected offset.
+    for (sent_at, theirs, now, expect) in [
         (0, 1_000_000 + 10_000, 40_000, 990_000),
         (50_000, 1_000_000 + 51_000, 52_000, 1_000_000),
         (60_000, 1_000_000 + 90_000, 100_000, 1_000_000),
-        // As quick as the best one, half an hour on: the clocks drifted.
+        // The same RTT as the best sample, half an hour later: the clocks have drifted.
         (1_800_000_000, 1_801_001_000 + 9_000, 1_800_002_000, 1_009_000),
         (5, 0, 4, 1_009_000),
     ] {
-        apart.answered(asked, theirs, now);
-        assert_eq!(apart.ahead(), Some(expect), "{asked}");
+        offset.answered(sent_at, theirs, now);
+        assert_eq!(offset.ahead(), Some(expect), "{sent_at}");
     }
 }
 
 proptest! {
-    /// Whatever the jitter and the drift: both tracks stand within a few ms of where they belong, and of each other.
+    /// Under any jitter and drift, both tracks stay in sync and close to their true capture time.
     #[test]
-    fn jitter_and_drift_leave_the_line_in_place(
-        ppm in -60i64..60, ways in proptest::collection::vec((0i64..80, 0i64..80), 60..200),
+    fn mapping_is_stable_under_jitter_and_drift(
+        ppm in -60i64..60, delays in proptest::collection::vec((0i64..80, 0i64..80), 60..200),
     ) {
-        let mut seller = Seller::default();
-        packet(&mut seller, VIDEO, 0, 0);
-        packet(&mut seller, AUDIO, 0, 0);
-        report(&mut seller, VIDEO, 0, 0);
-        report(&mut seller, AUDIO, 0, 0);
-        for (second, (video, audio)) in ways.iter().enumerate() {
+        let mut publisher = Seller::default();
+        packet(&mut publisher, VIDEO, 0, 0);
+        packet(&mut publisher, AUDIO, 0, 0);
+        report(&mut publisher, VIDEO, 0, 0);
+        report(&mut publisher, AUDIO, 0, 0);
+        for (second, (video, audio)) in delays.iter().enumerate() {
             let at = ms(second as i64 * 1_000);
-            // The seller's clock and its RTP clocks run by one crystal, ours by another.
+            // The publisher's NTP and RTP clocks share one crystal, which drifts against ours.
             let theirs = at + at * ppm / SECOND;
-            for (ssrc, way) in [(VIDEO, video), (AUDIO, audio)] {
-                seller.report(ssrc, ntp(theirs), rtp(ssrc, theirs), at + ms(*way));
+            for (ssrc, delay) in [(VIDEO, video), (AUDIO, audio)] {
+                publisher.report(ssrc, ntp(theirs), rtp(ssrc, theirs), at + ms(*delay));
             }
-            let placed = [VIDEO, AUDIO].map(|ssrc| seller.line(ssrc).unwrap().at(rtp(ssrc, theirs)) - at);
-            prop_assert!((placed[0] - placed[1]).abs() <= 50, "apart: {placed:?}");
-            // Drift that is older than the best report, and the best report's own way.
-            prop_assert!(placed[0].abs() <= ms(20), "{placed:?} after {second} s");
+            let errors = [VIDEO, AUDIO].map(|ssrc| publisher.line(ssrc).unwrap().at(rtp(ssrc, theirs)) - at);
+            prop_assert!((errors[0] - errors[1]).abs() <= 50, "out of sync: {errors:?}");
+            // The error is the best report's delay plus the drift since that report.
+            prop_assert!(errors[0].abs() <= ms(20), "{errors:?} after {second} s");
         }
     }
 
-    /// Nothing that a seller says makes this panic.
+    /// No input from a publisher causes a panic.
     #[test]
-    fn any_words_are_taken(said in proptest::collection::vec((0u32..3, any::<u64>(), any::<i64>(), any::<u32>(), any::<i64>()), 0..40)) {
-        let mut seller = Seller::default();
-        for (ssrc, ntp, ahead, rtp, now) in said {
-            seller.packet(ssrc, (ntp % 100_000) as u32, rtp, now);
-            seller.report(ssrc, ntp, rtp, now);
-            seller.captured(ssrc, ntp, ahead, rtp, now);
-            seller.round_trip(ahead, now);
-            if let Some(line) = seller.line(ssrc) {
+    fn arbitrary_input_never_panics(inputs in proptest::collection::vec((0u32..3, any::<u64>(), any::<i64>(), any::<u32>(), any::<i64>()), 0..40)) {
+        let mut publisher = Seller::default();
+        for (ssrc, ntp, ahead, rtp, now) in inputs {
+            publisher.packet(ssrc, (ntp % 100_000) as u32, rtp, now);
+            publisher.report(ssrc, ntp, rtp, now);
+            publisher.captured(ssrc, ntp, ahead, rtp, now);
+            publisher.round_trip(ahead, now);
+            if let Some(line) = publisher.line(ssrc) {
                 line.rtp(line.at(rtp));
             }
         }

@@ -1,82 +1,84 @@
-//! What the way to a viewer carries: by transport-wide numbers on what is sent, and the receiver's word on when each came.
+//! Delay-based bandwidth estimation for one subscriber, from transport-wide congestion control (TWCC) feedback.
 //!
-//! Nothing is guessed: a `Sight` says how many bits a second came through, and whether that was too much. Too much shows in a
-//! queue that *stands*. Clocks of sender and receiver aren't compared; only how much longer packets take than the quickest
-//! did counts. A keyframe fills a queue for a moment, and a radio link holds packets back by fits, but both let one
-//! packet through quickly soon after. So it is the least wait of a whole window that is judged:
+//! Unlike Google Congestion Control, it does not model link capacity. Each window yields the measured throughput and
+//! whether the link was overused. Overuse means a standing queue, as in CoDel: the minimum one-way delay of the window
+//! is well above the base delay, which is the minimum of the recent past. Only differences are used, so the two clocks
+//! need not be synchronised. A keyframe or a radio link also delays packets, but briefly, which leaves the minimum
+//! unchanged:
 //!
 //! ```text
-//!   wait   |    /\      /\             |      ____/\__/\___/\        ms above the quickest of late
+//!   delay  |    /\      /\             |      ____/\__/\___/\        ms above the base delay
 //!          |___/  \____/  \__          |  ___/
-//!            bursts: the least is 0       a queue that stands: the least is far above 0
+//!            bursts: the minimum is 0     standing queue: the minimum is far above 0
 //! ```
 //!
-//! A short queue loses instead of waiting: many losses are too much as well. A few are the air, and no reason to send less.
+//! A shallow buffer drops packets instead of delaying them, so heavy loss is overuse too. Light loss is taken to be
+//! wireless noise.
 
 use alloc::vec::Vec;
 
-/// Packets on the way that are remembered, a power of two: over a second of a large stream.
-const SENT: usize = 1_024;
-/// A sight takes at least this long, µs: several pictures, and a few feedbacks.
-const WINDOW: i64 = 250_000;
-/// A queue that stands longer than this is one that we made, µs.
-const STANDING: i64 = 40_000;
-/// The quickest of this long counts as the way's own time, and that of as long before, µs.
-const QUICKEST_FOR: i64 = 10_000_000;
-/// Losses among this many packets that are too much: one in `LOST_ONE_IN`, of at least `LOST_OF`.
-const LOST_ONE_IN: u32 = 8;
-const LOST_OF: u32 = 16;
+/// Size of the send history. A power of two that covers over a second of a high-bitrate stream.
+const HISTORY_LEN: usize = 1_024;
+/// Minimum span of one estimate: several frames and a few feedback packets.
+const SAMPLE_WINDOW_US: i64 = 250_000;
+/// Queuing delay above which the link is overused.
+const OVERUSE_DELAY_US: i64 = 40_000;
+/// The base delay is the minimum over the current and the previous period of this length.
+const BASE_DELAY_PERIOD_US: i64 = 10_000_000;
+/// Loss is overuse if it exceeds one in `LOSS_ONE_IN` among at least `LOSS_MIN_SAMPLE` packets.
+const LOSS_ONE_IN: u32 = 8;
+const LOSS_MIN_SAMPLE: u32 = 16;
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Sent {
-    /// Low half of µs on our clock.
+struct SentPacket {
+    /// Low 32 bits of the send time (µs).
     at: u32,
     number: u16,
-    /// 0: nothing is remembered here.
+    /// 0 marks an empty slot.
     bytes: u16,
 }
 
-/// What a window showed.
+/// The result of one measurement window.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Sight {
-    /// Bits a second that came.
+    /// Received throughput in bit/s.
     pub rate: u64,
-    /// It was more than the way carries.
+    /// Whether the link was overused.
     pub strained: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Window {
-    /// Of the first and the newest arrival, µs on the receiver's clock.
+struct SampleWindow {
+    /// First and last arrival time (µs on the receiver's clock).
     span: Option<(i64, i64)>,
     bytes: u64,
-    came: u32,
+    received: u32,
     lost: u32,
-    /// The least that a packet took, by two clocks.
-    least: Option<i64>,
+    /// Minimum one-way delay, including an unknown clock offset.
+    min_delay: Option<i64>,
 }
 
-/// One viewer's way. Takes no room before the first packet.
+/// Bandwidth estimator for one subscriber. Allocates on the first packet.
 #[derive(Clone, Debug, Default)]
 pub struct Bandwidth {
-    sent: Vec<Sent>,
+    sent: Vec<SentPacket>,
     next: u16,
-    /// How far the clocks' low halves were apart at first: differences count from there, and so don't go round.
-    apart: Option<u32>,
-    window: Window,
-    /// The quickest of this stretch and of the one before, and when this one began, µs on the receiver's clock.
-    quickest: Option<(i64, i64, i64)>,
+    /// The first packet's arrival time minus its send time. Delays are relative to it, so they do not wrap.
+    clock_offset: Option<u32>,
+    window: SampleWindow,
+    /// Minimum delay of the previous period, that of the current one, and its start (µs on the receiver's clock).
+    base_delay: Option<(i64, i64, i64)>,
 }
 
 impl Bandwidth {
-    /// A packet goes out at `now` (µs); gives the number that it is to carry.
+    /// Records a packet sent at `now` (µs) and returns its transport-wide sequence number.
     pub fn send(&mut self, bytes: usize, now: i64) -> u16 {
         if self.sent.is_empty() {
-            self.sent.resize(SENT, Sent::default());
+            self.sent.resize(HISTORY_LEN, SentPacket::default());
         }
         let number = self.next;
         self.next = number.wrapping_add(1);
-        self.sent[usize::from(number) % SENT] = Sent {
+        self.sent[usize::from(number) % HISTORY_LEN] = SentPacket {
             at: now as u32,
             number,
             bytes: bytes.clamp(1, usize::from(u16::MAX)) as u16,
@@ -84,13 +86,14 @@ impl Bandwidth {
         number
     }
 
-    /// What became of a packet; each counts once.
-    fn take(&mut self, number: u16) -> Option<Sent> {
-        let slot = self.sent.get_mut(usize::from(number) % SENT)?;
+    /// Removes a packet from the send history, so that repeated feedback counts once.
+    fn take(&mut self, number: u16) -> Option<SentPacket> {
+        let slot = self.sent.get_mut(usize::from(number) % HISTORY_LEN)?;
         (slot.bytes != 0 && slot.number == number).then(|| core::mem::take(slot))
     }
 
-    /// The receiver tells when the packets from `first` on came (µs on its clock). Gives a sight when a window is over.
+    /// Applies the arrival times (µs on the receiver's clock) of the packets numbered from `first`. Returns an estimate
+    /// when a window completes.
     pub fn heard(&mut self, first: u16, arrivals: &[Option<i64>]) -> Option<Sight> {
         for (number, arrival) in (0..).map(|n| first.wrapping_add(n)).zip(arrivals) {
             let Some(sent) = self.take(number) else { continue };
@@ -102,44 +105,44 @@ impl Bandwidth {
             let (begin, end) = window.span.unwrap_or((at, at));
             window.span = Some((begin.min(at), end.max(at)));
             window.bytes += u64::from(sent.bytes);
-            window.came += 1;
-            let took = (at as u32).wrapping_sub(sent.at);
-            let took = i64::from(took.wrapping_sub(*self.apart.get_or_insert(took)) as i32);
-            window.least = Some(window.least.map_or(took, |least| least.min(took)));
+            window.received += 1;
+            let delay = (at as u32).wrapping_sub(sent.at);
+            let delay = i64::from(delay.wrapping_sub(*self.clock_offset.get_or_insert(delay)) as i32);
+            window.min_delay = Some(window.min_delay.map_or(delay, |min| min.min(delay)));
         }
         let (begin, end) = self.window.span?;
-        if end - begin < WINDOW {
+        if end - begin < SAMPLE_WINDOW_US {
             return None;
         }
-        let Window {
+        let SampleWindow {
             bytes,
-            came,
+            received,
             lost,
-            least,
+            min_delay,
             ..
         } = core::mem::take(&mut self.window);
-        if end - begin > QUICKEST_FOR {
-            // Nothing was heard for long, or the receiver's clock went round.
+        if end - begin > BASE_DELAY_PERIOD_US {
+            // Feedback paused for a long time, or the receiver's clock wrapped.
             return None;
         }
-        let wait = least.map_or(0, |least| self.wait(least, end));
-        let heavy = came + lost >= LOST_OF && lost * LOST_ONE_IN > came + lost;
+        let queuing_delay = min_delay.map_or(0, |min_delay| self.queuing_delay(min_delay, end));
+        let heavy_loss = received + lost >= LOSS_MIN_SAMPLE && lost * LOSS_ONE_IN > received + lost;
         Some(Sight {
             rate: bytes * 8_000_000 / (end - begin) as u64,
-            strained: heavy || wait > STANDING,
+            strained: heavy_loss || queuing_delay > OVERUSE_DELAY_US,
         })
     }
 
-    /// How much longer than the quickest of late, µs.
-    fn wait(&mut self, least: i64, now: i64) -> i64 {
-        let (mut before, mut here, mut since) = self.quickest.unwrap_or((least, least, now));
-        // The clock went round, or the stretch is over.
-        if !(0..QUICKEST_FOR).contains(&(now - since)) {
-            (before, here, since) = (here, least, now);
+    /// Updates the base delay and returns how far `min_delay` is above it (µs).
+    fn queuing_delay(&mut self, min_delay: i64, now: i64) -> i64 {
+        let (mut previous, mut current, mut since) = self.base_delay.unwrap_or((min_delay, min_delay, now));
+        // The period ended, or the clock wrapped.
+        if !(0..BASE_DELAY_PERIOD_US).contains(&(now - since)) {
+            (previous, current, since) = (current, min_delay, now);
         }
-        here = here.min(least);
-        self.quickest = Some((before, here, since));
-        least - before.min(here)
+        current = current.min(min_delay);
+        self.base_delay = Some((previous, current, since));
+        min_delay - previous.min(current)
     }
 }
 
@@ -148,79 +151,89 @@ mod tests {
     use super::*;
     use alloc::vec;
 
-    /// A way of `bits` a second with room for `room` µs of queue, on which `offered` bits a second are sent in pictures
-    /// (30 a second, every 30th three times as large) for `seconds`. Gives the sights.
-    fn over(way: &mut Bandwidth, start: i64, bits: i64, room: i64, offered: i64, seconds: i64) -> Vec<Sight> {
-        let mut sights = Vec::new();
+    /// Simulates a link of `bits` bit/s with a `buffer_us` queue that is offered `offered` bit/s of video (30 fps,
+    /// every 30th frame three times as large). Returns the estimates.
+    fn simulate(
+        estimator: &mut Bandwidth,
+        start: i64,
+        bits: i64,
+        buffer_us: i64,
+        offered: i64,
+        seconds: i64,
+    ) -> Vec<Sight> {
+        let mut estimates = Vec::new();
         let (mut free, mut report) = (0, (0, vec![]));
-        for picture in 0..seconds * 30 {
-            let now = start + picture * 33_333;
-            let large = if picture % 30 == 0 { 3 } else { 1 };
+        for frame in 0..seconds * 30 {
+            let now = start + frame * 33_333;
+            let large = if frame % 30 == 0 { 3 } else { 1 };
             for _ in 0..(offered * large / 30 / 8 / 1_000).max(1) {
-                let number = way.send(1_000, now);
+                let number = estimator.send(1_000, now);
                 if report.1.is_empty() {
                     report.0 = number;
                 }
                 free = now.max(free) + 8_000_000_000 / bits;
-                let lost = free - now > room;
+                let lost = free - now > buffer_us;
                 if lost {
                     free -= 8_000_000_000 / bits;
                 }
-                // Another clock, 20 ms away.
+                // The receiver has a different clock and is 20 ms away.
                 report.1.push((!lost).then_some(free + 7_000_000_000 + 20_000));
             }
-            if picture % 3 == 2 {
-                sights.extend(way.heard(report.0, &report.1));
+            if frame % 3 == 2 {
+                estimates.extend(estimator.heard(report.0, &report.1));
                 report.1.clear();
             }
         }
-        sights
+        estimates
     }
 
     #[track_caller]
-    fn check(bits: i64, room: i64, offered: i64, strained: bool) {
-        let sights = over(&mut Bandwidth::default(), 0, bits, room, offered, 4);
-        assert!(sights.len() >= 8, "{sights:?}");
-        assert_eq!(sights.iter().any(|s| s.strained), strained, "{sights:?}");
-        let most = sights.iter().map(|s| s.rate as i64).max().unwrap_or(0);
-        assert!(most <= bits * 11 / 10, "more than goes through: {most}");
+    fn check(bits: i64, buffer_us: i64, offered: i64, strained: bool) {
+        let estimates = simulate(&mut Bandwidth::default(), 0, bits, buffer_us, offered, 4);
+        assert!(estimates.len() >= 8, "{estimates:?}");
+        assert_eq!(estimates.iter().any(|s| s.strained), strained, "{estimates:?}");
+        let peak = estimates.iter().map(|s| s.rate as i64).max().unwrap_or(0);
+        assert!(peak <= bits * 11 / 10, "estimate exceeds capacity: {peak}");
     }
 
     #[test]
-    fn too_much_is_a_queue_that_stands_or_many_losses() {
+    fn standing_queue_or_heavy_loss_is_overuse() {
         check(2_000_000, 1_000_000, 1_000_000, false);
         check(1_200_000, 1_000_000, 1_000_000, false);
         check(1_000_000, 1_000_000, 1_500_000, true);
-        // A queue so short that it loses before it is seen to wait.
+        // A buffer so shallow that it drops packets before delay builds up.
         check(1_000_000, 30_000, 1_500_000, true);
     }
 
     #[test]
-    fn a_way_recovers_when_less_is_sent() {
-        let mut way = Bandwidth::default();
+    fn overuse_clears_when_the_rate_drops() {
+        let mut estimator = Bandwidth::default();
         assert!(
-            over(&mut way, 0, 1_000_000, 500_000, 1_500_000, 3)
+            simulate(&mut estimator, 0, 1_000_000, 500_000, 1_500_000, 3)
                 .iter()
                 .any(|s| s.strained)
         );
-        let calm = over(&mut way, 4_000_000, 1_000_000, 500_000, 300_000, 3);
-        // The first window began before.
-        assert!(calm[1..].iter().all(|s| !s.strained), "{calm:?}");
+        let recovered = simulate(&mut estimator, 4_000_000, 1_000_000, 500_000, 300_000, 3);
+        // The first window started during the overuse.
+        assert!(recovered[1..].iter().all(|s| !s.strained), "{recovered:?}");
     }
 
     #[test]
-    fn each_packet_counts_once_and_strangers_never() {
-        let mut way = Bandwidth::default();
-        assert_eq!(way.heard(0, &[Some(0), Some(300_000)]), None);
-        assert_eq!((way.send(1_000, 0), way.send(1_000, 250_000)), (0, 1));
+    fn ignores_duplicate_and_unknown_feedback() {
+        let mut estimator = Bandwidth::default();
+        assert_eq!(estimator.heard(0, &[Some(0), Some(300_000)]), None);
+        assert_eq!((estimator.send(1_000, 0), estimator.send(1_000, 250_000)), (0, 1));
         let twice = [Some(0), Some(250_000)];
         assert_eq!(
-            way.heard(0, &twice),
+            estimator.heard(0, &twice),
             Some(Sight {
                 rate: 64_000,
                 strained: false
             })
         );
-        assert_eq!((way.heard(0, &twice), way.heard(65_000, &twice)), (None, None));
+        assert_eq!(
+            (estimator.heard(0, &twice), estimator.heard(65_000, &twice)),
+            (None, None)
+        );
     }
 }

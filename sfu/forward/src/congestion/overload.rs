@@ -1,96 +1,96 @@
-//! When a lane has too much to send, and how much it then leaves out.
+//! Overload detection and load shedding for one send worker.
 //!
-//! A lane that keeps up has sent a picture to everybody before the next one comes. By that it is judged, by how long packets stay, and
-//! not by counts: what a viewer costs depends on the stream, the network and the machine. One busy second is no reason to take
-//! anything from anybody; several in a row are.
+//! A worker that keeps up sends a frame to all its subscribers before the next one arrives. Overload is therefore
+//! measured by fan-out latency rather than subscriber count, since a subscriber's cost depends on the stream, the
+//! network and the machine. A second is late if most of its frames exceeded the latency limit.
 //!
 //! ```text
-//!   late seconds    . . # # # . . . # # # # # # . . . . . . . . . . . .      most pictures took longer than `max`
-//!   steps           0 0 0 0 1 1 1 1 1 1 2 2 2 3 3 3 3 ...        2 ...       three in a row: one more; ten in time: one fewer
+//!   late seconds    . . # # # . . . # # # # # # . . . . . . . . . . . .      3 late in a row: one level up
+//!   shed level      0 0 0 0 1 1 1 1 1 1 2 2 2 3 3 3 3 ...        2 ...       10 on time in a row: one level down
 //! ```
 //!
-//! With each step a viewer gets one layer less where its picture has several; while there is any, nobody new is taken. A step that
-//! was taken back too early is taken back later the next time.
+//! Each level lowers every simulcast subscriber by one layer. Above level 0 the worker admits no new subscribers. If
+//! overload returns soon after a recovery step, the next recovery takes twice as long.
 
-/// Late seconds in a row that are one step.
-const LATE_ROW: u32 = 3;
-/// Seconds in time, in a row, after which a step is taken back: at first, and at most.
-const CALM_ROW: u32 = 10;
-const CALM_ROW_MAX: u32 = 160;
-/// No picture has more layers to lose.
-const STEPS_MAX: u8 = 3;
-/// What a second is, ms.
-const WINDOW: u64 = 1_000;
+/// Consecutive late seconds that raise the shed level.
+const LATE_STREAK: u32 = 3;
+/// Consecutive on-time seconds that lower the shed level: the initial value and the backoff limit.
+const RECOVERY_STREAK: u32 = 10;
+const RECOVERY_STREAK_MAX: u32 = 160;
+/// No stream has more layers to shed.
+const LEVEL_MAX: u8 = 3;
+/// Length of one measurement window.
+const WINDOW_MS: u64 = 1_000;
 
-/// One lane's strain.
+/// Overload detector of one send worker.
 #[derive(Clone, Copy, Debug)]
 pub struct Strain {
-    /// What takes longer to reach everybody is late, µs.
-    max: u64,
-    since: u64,
-    /// Pictures of this second, or parts of them, and the late ones among them.
-    seen: u32,
+    /// Fan-out latency above which a frame is late.
+    max_latency_us: u64,
+    window_start: u64,
+    /// Frames (or partial frames) sent in this window, and how many were late.
+    frames: u32,
     late: u32,
-    /// How the last seconds were, and how many of them were the same.
+    /// Whether the last window was late, and how many consecutive windows had that result.
     was_late: bool,
-    row: u32,
+    streak: u32,
     steps: u8,
-    /// Seconds in time that the next step back waits for, and whether the last step was one.
-    patience: u32,
-    eased: bool,
+    /// On-time seconds needed to lower the level, and whether the last change lowered it.
+    recovery_streak: u32,
+    recovering: bool,
 }
 
 impl Strain {
-    /// A lane at ease. `max`: what takes longer to reach everybody is late, µs.
-    pub fn new(max: u64) -> Strain {
+    /// Starts with nothing shed. A frame is late if its fan-out takes longer than `max_latency_us`.
+    pub fn new(max_latency_us: u64) -> Strain {
         Strain {
-            max,
-            since: 0,
-            seen: 0,
+            max_latency_us,
+            window_start: 0,
+            frames: 0,
             late: 0,
             was_late: false,
-            row: 0,
+            streak: 0,
             steps: 0,
-            patience: CALM_ROW,
-            eased: false,
+            recovery_streak: RECOVERY_STREAK,
+            recovering: false,
         }
     }
 
-    /// Layers that each viewer has to do without.
+    /// The shed level: how many layers each subscriber gives up.
     pub fn steps(&self) -> u8 {
         self.steps
     }
 
-    /// What had come has gone to everybody, `took` µs after it came.
-    pub fn served(&mut self, took: u64) {
-        self.seen += 1;
-        self.late += u32::from(took > self.max);
+    /// Records that a frame reached every subscriber `latency_us` after it arrived.
+    pub fn served(&mut self, latency_us: u64) {
+        self.frames += 1;
+        self.late += u32::from(latency_us > self.max_latency_us);
     }
 
-    /// It is `now`, ms. Gives the steps when they change. To be asked several times a second.
+    /// Closes the window if it has elapsed, and returns the shed level if it changed. Call several times a second.
     pub fn look(&mut self, now: u64) -> Option<u8> {
-        if now < self.since + WINDOW {
+        if now < self.window_start + WINDOW_MS {
             return None;
         }
-        let late = self.late * 2 > self.seen;
-        (self.since, self.seen, self.late) = (now, 0, 0);
-        self.row = if late == self.was_late { self.row + 1 } else { 1 };
+        let late = self.late * 2 > self.frames;
+        (self.window_start, self.frames, self.late) = (now, 0, 0);
+        self.streak = if late == self.was_late { self.streak + 1 } else { 1 };
         self.was_late = late;
-        if late && self.row >= LATE_ROW && self.steps < STEPS_MAX {
-            self.patience = if self.eased {
-                (self.patience * 2).min(CALM_ROW_MAX)
+        if late && self.streak >= LATE_STREAK && self.steps < LEVEL_MAX {
+            self.recovery_streak = if self.recovering {
+                (self.recovery_streak * 2).min(RECOVERY_STREAK_MAX)
             } else {
-                CALM_ROW
+                RECOVERY_STREAK
             };
-            (self.steps, self.row, self.eased) = (self.steps + 1, 0, false);
+            (self.steps, self.streak, self.recovering) = (self.steps + 1, 0, false);
             return Some(self.steps);
         }
-        if late || self.row < self.patience {
+        if late || self.streak < self.recovery_streak {
             return None;
         }
-        self.row = 0;
-        // Without a step left to take back, the last one was none too early.
-        self.eased = self.steps > 0;
+        self.streak = 0;
+        // A full recovery period at level 0 resets the backoff.
+        self.recovering = self.steps > 0;
         self.steps = self.steps.checked_sub(1)?;
         Some(self.steps)
     }
@@ -101,21 +101,21 @@ mod tests {
     use super::*;
     use alloc::string::String;
 
-    /// Each character is a second: `#` late, `.` in time, ` ` without any picture. Gives the steps after each.
-    fn steps(strain: &mut Strain, seconds: &str) -> String {
-        let mut seen = String::new();
+    /// Each character is a second: `#` late, `.` on time, space idle. Returns the shed level after each.
+    fn steps(detector: &mut Strain, seconds: &str) -> String {
+        let mut levels = String::new();
         for second in seconds.chars() {
             for _ in 0..10 {
                 match second {
-                    '#' => strain.served(50_001),
-                    '.' => strain.served(50_000),
+                    '#' => detector.served(50_001),
+                    '.' => detector.served(50_000),
                     _ => {}
                 }
             }
-            strain.look(strain.since + WINDOW);
-            seen.push(char::from(b'0' + strain.steps()));
+            detector.look(detector.window_start + WINDOW_MS);
+            levels.push(char::from(b'0' + detector.steps()));
         }
-        seen
+        frames
     }
 
     #[track_caller]
@@ -124,40 +124,40 @@ mod tests {
     }
 
     #[test]
-    fn late_seconds_in_a_row_are_a_step_and_calm_ones_take_it_back() {
+    fn late_streak_sheds_a_layer_and_on_time_streak_restores_it() {
         check("..........", "0000000000");
         check("##.##.##.#", "0000000000");
         check("###", "001");
         check("############", "001112223333");
         check("###..........", "0011111111110");
-        // Nobody is left: nothing is late.
+        // Idle seconds count as on time.
         check("###          ", "0011111111110");
     }
 
     #[test]
-    fn a_step_that_came_back_waits_longer_the_next_time() {
-        let mut strain = Strain::new(50_000);
-        let calm = |strain: &mut Strain| (1..).find(|_| steps(strain, ".") == "0");
-        steps(&mut strain, "###");
-        assert_eq!(calm(&mut strain), Some(10));
-        steps(&mut strain, "###");
-        assert_eq!(calm(&mut strain), Some(20));
-        steps(&mut strain, "###");
-        assert_eq!(calm(&mut strain), Some(40));
-        // All was well for long.
-        steps(&mut strain, &".".repeat(100));
-        steps(&mut strain, "###");
-        assert_eq!(calm(&mut strain), Some(10));
+    fn repeated_overload_doubles_the_recovery_time() {
+        let mut detector = Strain::new(50_000);
+        let seconds_to_recover = |detector: &mut Strain| (1..).find(|_| steps(detector, ".") == "0");
+        steps(&mut detector, "###");
+        assert_eq!(seconds_to_recover(&mut detector), Some(10));
+        steps(&mut detector, "###");
+        assert_eq!(seconds_to_recover(&mut detector), Some(20));
+        steps(&mut detector, "###");
+        assert_eq!(seconds_to_recover(&mut detector), Some(40));
+        // A long healthy period resets the backoff.
+        steps(&mut detector, &".".repeat(100));
+        steps(&mut detector, "###");
+        assert_eq!(seconds_to_recover(&mut detector), Some(10));
     }
 
     #[test]
-    fn half_of_the_pictures_in_time_are_enough() {
-        let mut strain = Strain::new(1_000);
+    fn half_the_frames_on_time_is_not_overload() {
+        let mut detector = Strain::new(1_000);
         for second in 1..20 {
-            for took in [10, 2_000] {
-                strain.served(took);
+            for latency_us in [10, 2_000] {
+                detector.served(latency_us);
             }
-            assert_eq!(strain.look(second * WINDOW), None);
+            assert_eq!(detector.look(second * WINDOW_MS), None);
         }
     }
 }

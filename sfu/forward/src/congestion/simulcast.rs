@@ -1,263 +1,272 @@
-//! Which layer of a seller's picture a viewer gets.
+//! Simulcast layer selection for one subscriber.
 //!
-//! A seller sends its picture several times, in several sizes (simulcast): the layers. A viewer starts with the lowest, which
-//! any way carries, and climbs. Before each step the way is *tried*: for a moment as much is sent as the next layer would need, made of
-//! packets that the viewer has already, so that a way which doesn't carry it costs nobody a picture. Down it goes at
-//! once, to what came through.
+//! A subscriber starts on the lowest layer. Before each upgrade the path is probed: the sender briefly pads up to the
+//! next layer's bitrate with packets that the subscriber already has, so a failed probe loses no video. On overuse the
+//! subscriber drops immediately to a layer that fits the measured throughput.
 //!
 //! ```text
-//!            calm for a while          carried              a keyframe of it comes
-//!   layer 0 ------------------> try ------------> aim at 1 ------------------------> layer 1 ...
-//!      ^                         |  strained: a longer while                            |
-//!      '-------------------------+------------------------------------------------------' strained: at once
+//!        interval passes          probe succeeds                keyframe arrives
+//!   layer 0 --------------> probe --------------> target layer 1 ----------------> layer 1 ...
+//!      ^                      | overuse: double the interval                          |
+//!      '----------------------+-------------------------------------------------------' overuse: downgrade
 //! ```
 //!
-//! A viewer's own wish (its window is small, its data is dear) is a bound above all this. A receiver that gives no feedback gets
-//! what it wishes for.
+//! The subscriber can cap the layer, for example because its viewport is small or its data is metered. A subscriber
+//! that sends no TWCC feedback gets the highest layer within that cap.
 
 use crate::congestion::bandwidth::Sight;
 
-/// Calm before the first try, and after a step, ms.
-pub const CALM_MIN: u64 = 500;
-/// Calm before a try where tries keep failing, ms.
-pub const CALM_MAX: u64 = 60_000;
-/// A try that hasn't carried enough by then has failed, ms.
-const TRY_FOR: u64 = 1_500;
-/// After a step, or a failed try, the queue drains before the way is judged again, ms.
-const SETTLE: u64 = 800;
-/// A receiver that could give feedback and hasn't by now won't, ms.
-const DEAF: u64 = 5_000;
-/// A step up that is taken back within this was a failed try, ms.
-const REGRET: u64 = 10_000;
-/// A layer that is silent for this much longer than the newest packet of another isn't sent any more, ms.
-const SILENT: u64 = 1_500;
+/// Initial time without overuse or a layer switch before a probe starts.
+pub const PROBE_INTERVAL_MIN_MS: u64 = 500;
+/// Upper bound of the probe interval, which doubles after each failed probe.
+pub const PROBE_INTERVAL_MAX_MS: u64 = 60_000;
+/// A probe that has not reached its target bitrate after this long has failed.
+const PROBE_TIMEOUT_MS: u64 = 1_500;
+/// Overuse is ignored for this long after a switch or a failed probe, while the queue drains.
+const SETTLE_MS: u64 = 800;
+/// How long to wait for the first feedback from a subscriber that negotiated TWCC.
+const FEEDBACK_TIMEOUT_MS: u64 = 5_000;
+/// An upgrade that is reverted within this time counts as a failed probe.
+const UPGRADE_TRIAL_MS: u64 = 10_000;
+/// A layer whose last packet is this much older than another layer's is inactive.
+const INACTIVE_AFTER_MS: u64 = 1_500;
 
-/// Counts what a track carries a second.
+/// Measures a track's bitrate as an exponentially weighted moving average.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Meter {
-    since: u64,
+    window_start: u64,
     bytes: u64,
     rate: u64,
-    heard: u64,
+    last_packet_at: u64,
 }
 
 impl Meter {
-    /// A packet came at `now`, ms.
+    /// Records a packet received at `now` (ms).
     pub fn packet(&mut self, bytes: usize, now: u64) {
-        const WINDOW: u64 = 500;
-        if now >= self.since + WINDOW {
-            let fresh = self.bytes * 8_000 / (now - self.since);
-            // A keyframe is a second's worth of other pictures: it counts, but not alone.
+        const WINDOW_MS: u64 = 500;
+        if now >= self.window_start + WINDOW_MS {
+            let sample = self.bytes * 8_000 / (now - self.window_start);
+            // Smooth the samples: one keyframe can be as large as a second of delta frames.
             self.rate = if self.rate == 0 {
-                fresh
+                sample
             } else {
-                (self.rate * 3 + fresh) / 4
+                (self.rate * 3 + sample) / 4
             };
-            (self.since, self.bytes) = (now, 0);
+            (self.window_start, self.bytes) = (now, 0);
         }
         self.bytes += bytes as u64;
-        self.heard = now;
+        self.last_packet_at = now;
     }
 
-    /// Bits a second; 0: not known yet.
+    /// Bitrate in bit/s, or 0 if not yet known.
     pub fn rate(&self) -> u64 {
         self.rate
     }
 
-    /// When the newest packet came, ms.
+    /// Arrival time of the last packet (ms).
     pub fn heard(&self) -> u64 {
-        self.heard
+        self.last_packet_at
     }
 }
 
-/// One layer as it stands.
+/// The current state of one simulcast layer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Layer {
-    /// Its track's number.
+    /// Track number.
     pub track: u8,
-    /// Bits a second; 0: not known.
+    /// Bitrate in bit/s, or 0 if unknown.
     pub rate: u64,
-    /// Rows of its picture; 0: not known.
+    /// Frame height in pixels, or 0 if unknown.
     pub height: u16,
-    /// When its newest packet came, ms.
+    /// Arrival time of the last packet (ms).
     pub heard: u64,
 }
 
-/// Puts layers in order, the lowest first, and leaves out those that aren't sent any more. By size where all tell it, else by
-/// what they carry.
+/// Removes inactive layers and sorts the rest, lowest first: by height if all heights are known, otherwise by bitrate.
 pub fn sort(layers: &mut alloc::vec::Vec<Layer>) {
     let newest = layers.iter().map(|layer| layer.heard).max().unwrap_or(0);
-    layers.retain(|layer| layer.heard + SILENT >= newest);
+    layers.retain(|layer| layer.heard + INACTIVE_AFTER_MS >= newest);
     let sized = layers.iter().all(|layer| layer.height > 0);
     layers.sort_by_key(|layer| (if sized { u64::from(layer.height) } else { layer.rate }, layer.track));
 }
 
-/// What a viewer asks for at most.
+/// The highest layer that a subscriber wants.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Wish {
-    /// The best that gets through.
+    /// No cap.
     #[default]
     Best,
-    /// Not more rows than are shown: the lowest layer that has as many.
+    /// The lowest layer with at least this height.
     Rows(u16),
-    /// One layer, by its track's number.
+    /// The layer with this track number.
     Track(u8),
 }
 
 impl Wish {
-    /// The same with so many layers fewer, down to the lowest.
+    /// Lowers the cap by `steps` layers, stopping at the lowest.
     pub fn less(self, steps: u8, layers: &[Layer]) -> Wish {
         if steps == 0 || layers.is_empty() {
             return self;
         }
-        Wish::Track(layers[self.top(layers).saturating_sub(steps.into())].track)
+        Wish::Track(layers[self.max_index(layers).saturating_sub(steps.into())].track)
     }
 
-    /// The highest layer that is wished for, by its place in the order. `layers` isn't empty.
-    fn top(self, layers: &[Layer]) -> usize {
+    /// Index of the highest allowed layer. `layers` must not be empty.
+    fn max_index(self, layers: &[Layer]) -> usize {
         let last = layers.len() - 1;
         match self {
             Wish::Best => last,
-            Wish::Rows(rows) => layers.iter().position(|l| l.height >= rows).unwrap_or(last),
+            Wish::Rows(height) => layers.iter().position(|l| l.height >= height).unwrap_or(last),
             Wish::Track(track) => layers.iter().position(|l| l.track == track).unwrap_or(last),
         }
     }
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Try {
-    /// Bits a second that must come through.
+struct Probe {
+    /// Throughput in bit/s that the probe must reach.
     rate: u64,
-    began: u64,
+    started_at: u64,
 }
 
-/// One viewer's place among the layers.
+/// Selects the simulcast layer for one subscriber.
 #[derive(Clone, Copy, Debug)]
 pub struct Ladder {
-    aim: Option<u8>,
-    /// How long feedback is waited for after the start; None: it comes, and nothing is risked without a try.
-    deaf_after: Option<u64>,
+    target: Option<u8>,
+    /// How long after `started` to wait for the first feedback. `None` once it has arrived: every upgrade then needs a
+    /// probe.
+    feedback_timeout: Option<u64>,
     started: u64,
-    /// Since when nothing was too much.
-    calm: u64,
-    /// Calm that the next try waits for.
-    patience: u64,
-    stepped: u64,
-    /// Until when a queue that stands is old.
-    settled: u64,
-    /// The newest step went up.
-    rose: bool,
-    trying: Option<Try>,
+    /// Time of the last overuse or layer switch.
+    stable_since: u64,
+    /// How long after `stable_since` the next probe starts.
+    probe_interval: u64,
+    switched_at: u64,
+    /// Overuse before this time is attributed to the previous layer or probe.
+    settled_at: u64,
+    /// Whether the last switch was an upgrade.
+    upgraded: bool,
+    probe: Option<Probe>,
 }
 
 impl Ladder {
-    /// At the foot. `hears`: the receiver can give feedback.
-    pub fn new(hears: bool) -> Ladder {
+    /// Starts at the lowest layer. `has_twcc` says whether the subscriber negotiated TWCC feedback.
+    pub fn new(has_twcc: bool) -> Ladder {
         Ladder {
-            aim: None,
-            deaf_after: Some(if hears { DEAF } else { CALM_MIN }),
+            target: None,
+            feedback_timeout: Some(if has_twcc {
+                FEEDBACK_TIMEOUT_MS
+            } else {
+                PROBE_INTERVAL_MIN_MS
+            }),
             started: 0,
-            calm: 0,
-            patience: CALM_MIN,
-            stepped: 0,
-            settled: 0,
-            rose: false,
-            trying: None,
+            stable_since: 0,
+            probe_interval: PROBE_INTERVAL_MIN_MS,
+            switched_at: 0,
+            settled_at: 0,
+            upgraded: false,
+            probe: None,
         }
     }
 
-    /// The track that the viewer is to have, `layers` being in order. None: there is none.
-    pub fn aim(&mut self, layers: &[Layer], wish: Wish, now: u64) -> Option<u8> {
+    /// Returns the track that the subscriber should receive, and starts a probe if one is due. `layers` must be sorted.
+    /// `None` until there has been a layer.
+    pub fn aim(&mut self, layers: &[Layer], cap: Wish, now: u64) -> Option<u8> {
         if layers.is_empty() {
-            return self.aim;
+            return self.target;
         }
-        let top = wish.top(layers);
-        let Some(at) = self.place(layers) else {
-            // It just came, or its layer isn't sent any more.
-            if self.aim.is_none() {
+        let max_index = cap.max_index(layers);
+        let Some(at) = self.target_index(layers) else {
+            // The subscriber just joined, or its layer became inactive.
+            if self.target.is_none() {
                 self.started = now;
             }
-            self.step(layers[0].track, now);
-            return self.aim;
+            self.switch_to(layers[0].track, now);
+            return self.target;
         };
-        let blind = self.deaf_after.is_some_and(|after| now >= self.started + after);
-        if at > top || (blind && at < top) {
-            self.step(layers[top].track, now);
-        } else if at == top {
-            self.trying = None;
-        } else if self.trying.is_none() && self.deaf_after.is_none() && now >= self.calm + self.patience {
+        let no_feedback = self.feedback_timeout.is_some_and(|after| now >= self.started + after);
+        if at > max_index || (no_feedback && at < max_index) {
+            self.switch_to(layers[max_index].track, now);
+        } else if at == max_index {
+            self.probe = None;
+        } else if self.probe.is_none()
+            && self.feedback_timeout.is_none()
+            && now >= self.stable_since + self.probe_interval
+        {
             let rate = layers[at + 1].rate;
-            self.trying = (rate > 0).then_some(Try { rate, began: now });
+            self.probe = (rate > 0).then_some(Probe { rate, started_at: now });
         }
-        self.aim
+        self.target
     }
 
-    /// The way was seen at `now`, with these layers in order.
-    pub fn sight(&mut self, sight: Sight, layers: &[Layer], now: u64) {
-        if self.deaf_after.take().is_some() {
-            self.calm = now;
+    /// Applies a bandwidth estimate. `layers` must be sorted.
+    pub fn sight(&mut self, estimate: Sight, layers: &[Layer], now: u64) {
+        if self.feedback_timeout.take().is_some() {
+            self.stable_since = now;
         }
-        let Some(at) = self.place(layers) else { return };
-        if sight.strained {
-            self.strained(sight.rate, layers, at, now);
+        let Some(at) = self.target_index(layers) else { return };
+        if estimate.strained {
+            self.on_overuse(estimate.rate, layers, at, now);
             return;
         }
-        let Some(Try { rate, began }) = self.trying else { return };
-        if sight.rate >= rate {
+        let Some(Probe { rate, started_at }) = self.probe else {
+            return;
+        };
+        if estimate.rate >= rate {
             if let Some(next) = layers.get(at + 1) {
-                self.step(next.track, now);
-                self.rose = true;
+                self.switch_to(next.track, now);
+                self.upgraded = true;
             }
-        } else if now >= began + TRY_FOR {
-            self.failed(now);
+        } else if now >= started_at + PROBE_TIMEOUT_MS {
+            self.fail_probe(now);
         }
     }
 
-    /// The viewer has the layer that it was to have: from now on the way is judged by that.
+    /// Records that the switch to the target layer took effect, which restarts the settling time.
     pub fn landed(&mut self, now: u64) {
-        self.settled = now + SETTLE;
+        self.settled_at = now + SETTLE_MS;
     }
 
-    fn strained(&mut self, rate: u64, layers: &[Layer], at: usize, now: u64) {
-        if self.trying.is_some() {
-            self.failed(now);
+    fn on_overuse(&mut self, rate: u64, layers: &[Layer], at: usize, now: u64) {
+        if self.probe.is_some() {
+            self.fail_probe(now);
             return;
         }
-        self.calm = now;
-        if now < self.settled || at == 0 {
+        self.stable_since = now;
+        if now < self.settled_at || at == 0 {
             return;
         }
-        if self.rose && now < self.stepped + REGRET {
-            self.patience = (self.patience * 2).min(CALM_MAX);
+        if self.upgraded && now < self.switched_at + UPGRADE_TRIAL_MS {
+            self.probe_interval = (self.probe_interval * 2).min(PROBE_INTERVAL_MAX_MS);
         }
-        // What came through, less an eighth for the queue to drain by.
-        let room = rate - rate / 8;
-        let fits = layers[..at].iter().rposition(|layer| layer.rate <= room).unwrap_or(0);
-        self.step(layers[fits].track, now);
+        // Leave an eighth of the measured throughput free, so that the queue drains.
+        let budget = rate - rate / 8;
+        let fits = layers[..at].iter().rposition(|layer| layer.rate <= budget).unwrap_or(0);
+        self.switch_to(layers[fits].track, now);
     }
 
-    fn failed(&mut self, now: u64) {
-        (self.trying, self.calm, self.settled) = (None, now, now + SETTLE);
-        self.patience = (self.patience * 2).min(CALM_MAX);
+    fn fail_probe(&mut self, now: u64) {
+        (self.probe, self.stable_since, self.settled_at) = (None, now, now + SETTLE_MS);
+        self.probe_interval = (self.probe_interval * 2).min(PROBE_INTERVAL_MAX_MS);
     }
 
-    fn place(&self, layers: &[Layer]) -> Option<usize> {
-        layers.iter().position(|layer| Some(layer.track) == self.aim)
+    fn target_index(&self, layers: &[Layer]) -> Option<usize> {
+        layers.iter().position(|layer| Some(layer.track) == self.target)
     }
 
-    fn step(&mut self, track: u8, now: u64) {
-        // A step that held for long was no mistake: the next is tried as soon as the first was.
-        if self.rose && now >= self.stepped + REGRET {
-            self.patience = CALM_MIN;
+    fn switch_to(&mut self, track: u8, now: u64) {
+        // A lasting upgrade resets the probe backoff.
+        if self.upgraded && now >= self.switched_at + UPGRADE_TRIAL_MS {
+            self.probe_interval = PROBE_INTERVAL_MIN_MS;
         }
-        (self.aim, self.stepped, self.calm, self.settled) = (Some(track), now, now, now + SETTLE);
-        (self.rose, self.trying) = (false, None);
+        (self.target, self.switched_at, self.stable_since, self.settled_at) = (Some(track), now, now, now + SETTLE_MS);
+        (self.upgraded, self.probe) = (false, None);
     }
 
-    /// Bits a second that are to be sent right now, with padding where the layer is less: a try goes on.
+    /// While a probe runs, the bitrate (bit/s) to send at. The caller makes up the difference with padding.
     pub fn tries(&self) -> Option<u64> {
-        // An eighth more than must come through: pictures aren't even.
-        self.trying.map(|attempt| attempt.rate + attempt.rate / 8)
+        // Send an eighth above the target, because frame sizes vary.
+        self.probe.map(|probe| probe.rate + probe.rate / 8)
     }
 }
 
@@ -268,7 +277,7 @@ mod tests {
     use alloc::vec::Vec;
     use proptest::prelude::*;
 
-    fn three() -> Vec<Layer> {
+    fn three_layers() -> Vec<Layer> {
         let layer = |track, rate, height| Layer {
             track,
             rate,
@@ -278,35 +287,39 @@ mod tests {
         vec![layer(4, 150_000, 180), layer(2, 500_000, 360), layer(3, 1_500_000, 720)]
     }
 
-    /// A viewer over a way that carries `bits` a second at each moment; gives its layers as (ms, track), changes only.
-    fn watch(bits: impl Fn(u64) -> u64, wish: Wish, until: u64) -> Vec<(u64, u8)> {
-        let (mut ladder, layers, mut seen) = (Ladder::new(true), three(), Vec::<(u64, u8)>::new());
+    /// Simulates a subscriber on a link whose capacity at time t is `bits(t)`. Returns each layer switch as (ms,
+    /// track).
+    fn simulate(bits: impl Fn(u64) -> u64, cap: Wish, until: u64) -> Vec<(u64, u8)> {
+        let (mut selector, layers, mut switches) = (Ladder::new(true), three_layers(), Vec::<(u64, u8)>::new());
         for now in (0..until).step_by(250) {
-            let Some(aim) = ladder.aim(&layers, wish, now) else {
+            let Some(aim) = selector.aim(&layers, cap, now) else {
                 continue;
             };
-            if seen.last().is_none_or(|(_, last)| *last != aim) {
-                seen.push((now, aim));
+            if switches.last().is_none_or(|(_, last)| *last != aim) {
+                switches.push((now, aim));
             }
             let own = layers.iter().find(|l| l.track == aim).map_or(0, |l| l.rate);
-            let sent = ladder.tries().unwrap_or(0).max(own);
-            let sight = Sight {
+            let sent = selector.tries().unwrap_or(0).max(own);
+            let estimate = Sight {
                 rate: sent.min(bits(now)),
                 strained: sent > bits(now),
             };
-            ladder.sight(sight, &layers, now);
+            selector.sight(estimate, &layers, now);
         }
-        seen
+        switches
     }
 
     #[track_caller]
-    fn check(bits: u64, wish: Wish, expect: &[u8]) {
-        let seen: Vec<u8> = watch(|_| bits, wish, 30_000).iter().map(|(_, track)| *track).collect();
-        assert_eq!(seen, expect, "{bits} {wish:?}");
+    fn check(bits: u64, cap: Wish, expect: &[u8]) {
+        let switches: Vec<u8> = simulate(|_| bits, cap, 30_000)
+            .iter()
+            .map(|(_, track)| *track)
+            .collect();
+        assert_eq!(switches, expect, "{bits} {cap:?}");
     }
 
     #[test]
-    fn a_viewer_climbs_to_what_its_way_carries_and_no_further() {
+    fn upgrades_to_the_highest_layer_that_fits() {
         check(5_000_000, Wish::Best, &[4, 2, 3]);
         check(1_000_000, Wish::Best, &[4, 2]);
         check(400_000, Wish::Best, &[4]);
@@ -314,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wish_is_a_bound() {
+    fn respects_the_subscribers_cap() {
         check(5_000_000, Wish::Rows(180), &[4]);
         check(5_000_000, Wish::Rows(181), &[4, 2]);
         check(5_000_000, Wish::Rows(2_160), &[4, 2, 3]);
@@ -323,27 +336,27 @@ mod tests {
     }
 
     #[test]
-    fn less_is_a_layer_less_than_was_wished_for() {
-        for (wish, steps, expect) in [
+    fn shedding_lowers_the_cap() {
+        for (cap, steps, expect) in [
             (Wish::Best, 0, Wish::Best),
             (Wish::Best, 1, Wish::Track(2)),
             (Wish::Rows(300), 1, Wish::Track(4)),
             (Wish::Best, 3, Wish::Track(4)),
         ] {
-            assert_eq!(wish.less(steps, &three()), expect, "{wish:?} less {steps}");
+            assert_eq!(cap.less(steps, &three_layers()), expect, "{cap:?} less {steps}");
         }
         assert_eq!(Wish::Best.less(1, &[]), Wish::Best);
     }
 
     #[test]
-    fn the_top_is_reached_within_seconds() {
-        let seen = watch(|_| 5_000_000, Wish::Best, 10_000);
-        assert!(seen[2].0 <= 3_000, "{seen:?}");
+    fn reaches_the_top_layer_within_seconds() {
+        let switches = simulate(|_| 5_000_000, Wish::Best, 10_000);
+        assert!(switches[2].0 <= 3_000, "{switches:?}");
     }
 
     #[test]
-    fn a_way_that_narrows_costs_a_step_at_once_and_is_tried_again() {
-        let seen = watch(
+    fn downgrades_on_congestion_and_recovers() {
+        let switches = simulate(
             |now| {
                 if (10_000..20_000).contains(&now) {
                     700_000
@@ -354,89 +367,89 @@ mod tests {
             Wish::Best,
             60_000,
         );
-        let tracks: Vec<u8> = seen.iter().map(|(_, track)| *track).collect();
-        assert_eq!(tracks, [4, 2, 3, 2, 3], "{seen:?}");
-        assert!(seen[3].0 <= 10_500, "down at once: {seen:?}");
+        let tracks: Vec<u8> = switches.iter().map(|(_, track)| *track).collect();
+        assert_eq!(tracks, [4, 2, 3, 2, 3], "{switches:?}");
+        assert!(switches[3].0 <= 10_500, "immediate downgrade: {switches:?}");
         assert!(
-            (20_000..40_000).contains(&seen[4].0),
-            "up when it carries again: {seen:?}"
+            (20_000..40_000).contains(&switches[4].0),
+            "upgrade after recovery: {switches:?}"
         );
     }
 
     #[test]
-    fn tries_that_fail_become_rare() {
-        let (mut ladder, layers, mut tries, mut trying) = (Ladder::new(true), three(), 0, false);
+    fn failed_probes_back_off() {
+        let (mut selector, layers, mut tries, mut probe) = (Ladder::new(true), three_layers(), 0, false);
         for now in (0..600_000).step_by(100) {
-            ladder.aim(&layers, Wish::Best, now);
-            tries += u64::from(ladder.tries().is_some() && !trying);
-            trying = ladder.tries().is_some();
-            let sight = Sight {
+            selector.aim(&layers, Wish::Best, now);
+            tries += u64::from(selector.tries().is_some() && !probe);
+            probe = selector.tries().is_some();
+            let estimate = Sight {
                 rate: 160_000,
-                strained: trying,
+                strained: probe,
             };
-            ladder.sight(sight, &layers, now);
+            selector.sight(estimate, &layers, now);
         }
         assert!((10..20).contains(&tries), "{tries} in ten minutes");
     }
 
     #[test]
-    fn who_gives_no_feedback_gets_what_it_wishes_for() {
-        for (hears, after) in [(false, CALM_MIN), (true, DEAF)] {
-            let (mut ladder, layers) = (Ladder::new(hears), three());
-            // A stream that comes up late: patience is counted from there.
-            for (now, wish, expect) in [
+    fn subscriber_without_feedback_gets_its_cap() {
+        for (has_twcc, after) in [(false, PROBE_INTERVAL_MIN_MS), (true, FEEDBACK_TIMEOUT_MS)] {
+            let (mut selector, layers) = (Ladder::new(has_twcc), three_layers());
+            // The stream starts late. The feedback timeout counts from its start.
+            for (now, cap, expect) in [
                 (60_000, Wish::Best, 4),
                 (59_999 + after, Wish::Best, 4),
                 (60_000 + after, Wish::Best, 3),
                 (60_001 + after, Wish::Rows(300), 2),
             ] {
-                assert_eq!(ladder.aim(&layers, wish, now), Some(expect), "at {now}");
+                assert_eq!(selector.aim(&layers, cap, now), Some(expect), "at {now}");
             }
-            assert_eq!(ladder.tries(), None);
+            assert_eq!(selector.tries(), None);
         }
     }
 
     #[test]
-    fn layers_are_in_order_and_alive() {
-        let mut layers = three();
+    fn sorts_layers_and_drops_inactive_ones() {
+        let mut layers = three_layers();
         layers.reverse();
         sort(&mut layers);
-        assert_eq!(layers, three());
-        // Without all sizes, by rate.
+        assert_eq!(layers, three_layers());
+        // With a height missing, layers sort by bitrate.
         layers[0].height = 0;
         layers[0].rate = 9_000_000;
         sort(&mut layers);
         assert_eq!(layers.iter().map(|l| l.track).collect::<Vec<_>>(), [2, 3, 4]);
-        // A seller's uplink got narrow: its highest layer stopped.
+        // The publisher's uplink is congested and its highest layer has stopped.
         (layers[0].heard, layers[1].heard, layers[2].heard) = (5_000, 3_000, 4_000);
         sort(&mut layers);
         assert_eq!(layers.iter().map(|l| l.track).collect::<Vec<_>>(), [2, 4]);
-        // A layer that is gone is left at once.
-        let mut ladder = Ladder::new(true);
-        ladder.aim(&three()[2..], Wish::Best, 0);
-        assert_eq!(ladder.aim(&layers, Wish::Best, 1), Some(2));
+        // A subscriber leaves an inactive layer immediately.
+        let mut selector = Ladder::new(true);
+        selector.aim(&three_layers()[2..], Wish::Best, 0);
+        assert_eq!(selector.aim(&layers, Wish::Best, 1), Some(2));
     }
 
     #[test]
-    fn a_track_is_metered() {
+    fn measures_bitrate() {
         let mut meter = Meter::default();
-        for picture in 0..120 {
-            meter.packet(1_000, 10_000 + picture * 33);
+        for frame in 0..120 {
+            meter.packet(1_000, 10_000 + frame * 33);
         }
         assert!((230_000..250_000).contains(&meter.rate()), "{}", meter.rate());
     }
 
     proptest! {
-        /// Whatever is seen, a viewer aims at a layer that there is, and never above its wish.
+        /// For any estimates, the target is an existing layer within the cap.
         #[test]
-        fn the_aim_is_a_layer_within_the_wish(sights in proptest::collection::vec((0u64..3_000_000, any::<bool>(), 0u16..900), 1..200)) {
-            let (mut ladder, layers) = (Ladder::new(true), three());
-            for (step, (rate, strained, rows)) in sights.into_iter().enumerate() {
-                let now = step as u64 * 300;
-                let aim = ladder.aim(&layers, Wish::Rows(rows), now);
+        fn target_is_a_layer_within_the_cap(estimates in proptest::collection::vec((0u64..3_000_000, any::<bool>(), 0u16..900), 1..200)) {
+            let (mut selector, layers) = (Ladder::new(true), three_layers());
+            for (i, (rate, strained, height)) in estimates.into_iter().enumerate() {
+                let now = i as u64 * 300;
+                let aim = selector.aim(&layers, Wish::Rows(height), now);
                 let at = layers.iter().position(|l| Some(l.track) == aim);
-                prop_assert!(at.is_some_and(|at| at <= Wish::Rows(rows).top(&layers)));
-                ladder.sight(Sight { rate, strained }, &layers, now);
+                prop_assert!(at.is_some_and(|at| at <= Wish::Rows(height).max_index(&layers)));
+                selector.sight(Sight { rate, strained }, &layers, now);
             }
         }
     }

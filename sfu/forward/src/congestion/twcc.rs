@@ -1,28 +1,28 @@
-//! Transport-wide feedback (draft-holmer-rmcat-transport-wide-cc-extensions-01): which numbered packets came, and when.
+//! Parser for transport-wide congestion control (TWCC) feedback, draft-holmer-rmcat-transport-wide-cc-extensions-01.
 //!
 //! ```text
-//!   first number u16 | count u16 | reference time u24 (64 ms) | feedback count u8 | chunks: 2 bytes each | deltas: 0, 1 or 2 bytes a packet
+//!   base sequence u16 | status count u16 | reference time u24 (64 ms) | feedback count u8 | chunks u16... | deltas...
 //!
-//!   chunk   0 | symbol, 2 bits | run, 13 bits            a run of one symbol
-//!           1 0 | 14 symbols of 1 bit                    came or not
-//!           1 1 | 7 symbols of 2 bits                    0: not here; 1: small delta; 2: large delta, or back in time
+//!   chunk   0 | symbol, 2 bits | length, 13 bits     run length
+//!           1 0 | 14 symbols of 1 bit                status vector: received or not
+//!           1 1 | 7 symbols of 2 bits                0: not received; 1: small delta; 2: large or negative delta
 //! ```
 //!
-//! A delta is the time since the packet before that came, in steps of 250 µs.
+//! A delta takes one or two bytes and gives the time since the previous received packet, in units of 250 µs.
 
 use alloc::vec::Vec;
 
-/// Packets that one feedback may speak of: more than a second of the largest stream.
+/// Most packets accepted in one feedback message: over a second of the highest-bitrate stream.
 const PACKETS_MAX: usize = 4_096;
-/// The reference time wraps after this many µs.
+/// Period after which the reference time wraps.
 pub const CYCLE: i64 = (1 << 24) * 64_000;
 
-/// What a receiver says of packets in a row.
+/// Arrival times of consecutive packets, as reported by the receiver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Feedback {
-    /// Number of the first.
+    /// Transport-wide sequence number of the first packet.
     pub first: u16,
-    /// When each came, µs on the receiver's clock (modulo `CYCLE`). None: not yet.
+    /// Arrival time of each packet (µs on the receiver's clock, modulo [`CYCLE`]), or `None` if not received.
     pub arrivals: Vec<Option<i64>>,
 }
 
@@ -45,13 +45,13 @@ fn symbols(chunks: &mut &[u8], count: usize) -> Option<Vec<u8>> {
             _ => symbols.extend((0..7).rev().map(|at| symbol(at * 2, 3))),
         }
     }
-    // The last chunk is filled up with packets that aren't meant.
+    // The last chunk may carry padding symbols.
     symbols.truncate(count);
     Some(symbols)
 }
 
 impl Feedback {
-    /// Reads what follows the two SSRCs of the RTCP packet. None: it isn't one, or is cut.
+    /// Parses the RTCP packet's body after the two SSRCs. `None` if it is malformed or truncated.
     pub fn parse(body: &[u8]) -> Option<Feedback> {
         let (head, mut rest) = body.split_first_chunk::<8>()?;
         let first = u16::from_be_bytes([head[0], head[1]]);
@@ -99,9 +99,9 @@ mod tests {
         body.extend_from_slice(&count.to_be_bytes());
         body.extend_from_slice(&[0, 0, 1, 9]);
         body.extend_from_slice(chunks_and_deltas);
-        let read = Feedback::parse(&body);
+        let parsed = Feedback::parse(&body);
         assert_eq!(
-            read.map(|f| (f.first, f.arrivals)),
+            parsed.map(|f| (f.first, f.arrivals)),
             expect.map(|arrivals| (7, arrivals))
         );
     }
@@ -111,11 +111,11 @@ mod tests {
         let at = |delta: i64| Some(64_000 + delta * 250);
         // A run of three small deltas.
         check(&[0x20, 3, 4, 0, 1], 3, Some(vec![at(4), at(4), at(5)]));
-        // A run of lost ones.
+        // A run of lost packets.
         check(&[0x00, 2], 2, Some(vec![None, None]));
-        // One bit a packet: came, not, came; the rest isn't meant.
+        // One-bit symbols: received, lost, received, then padding.
         check(&[0xa8, 0, 4, 6], 3, Some(vec![at(4), None, at(10)]));
-        // Two bits: small, not, large, large and negative.
+        // Two-bit symbols: small delta, lost, large delta, negative delta.
         check(
             &[0xd2, 0x80, 4, 1, 0, 0xff, 0xff],
             4,
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_or_no_feedback_is_refused() {
+    fn rejects_truncated_and_malformed_feedback() {
         check(&[0x20, 3, 4, 0], 3, None);
         check(&[0x20, 0, 4], 1, None);
         check(&[0x20], 1, None);
@@ -136,9 +136,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_taken(body in proptest::collection::vec(any::<u8>(), 0..80)) {
-            if let Some(read) = Feedback::parse(&body) {
-                prop_assert_eq!(read.arrivals.len(), usize::from(u16::from_be_bytes([body[2], body[3]])));
+        fn arbitrary_bytes_never_panic(body in proptest::collection::vec(any::<u8>(), 0..80)) {
+            if let Some(parsed) = Feedback::parse(&body) {
+                prop_assert_eq!(parsed.arrivals.len(), usize::from(u16::from_be_bytes([body[2], body[3]])));
             }
         }
     }

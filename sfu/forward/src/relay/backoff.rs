@@ -1,52 +1,55 @@
-//! Which parents failed lately: they are asked last for a while, and for longer each time, so that a node that comes and goes
-//! doesn't take its children with it.
+//! Exponential backoff for parent nodes. A parent that failed recently is tried last, for longer after each failure, so
+//! that a flapping node does not keep interrupting its children.
 
 use alloc::collections::BTreeMap;
 
-/// How long a node is doubted for its first failure, ms; each further one doubles it.
-pub const FIRST_MS: u64 = 2_000;
-/// The longest doubt, ms.
-pub const LONGEST_MS: u64 = 64_000;
-/// A node that did well for this long after a doubt has a clean slate, ms.
-pub const FORGIVEN_MS: u64 = 60_000;
+/// Penalty for the first failure. Each further failure doubles it.
+pub const INITIAL_PENALTY_MS: u64 = 2_000;
+/// Longest penalty.
+pub const MAX_PENALTY_MS: u64 = 64_000;
+/// The backoff resets when a node has not failed for this long after its penalty ended.
+pub const RESET_AFTER_MS: u64 = 60_000;
 
 #[derive(Clone, Copy, Debug)]
-struct Doubt {
+struct Penalty {
     until: u64,
-    lasted: u64,
+    duration: u64,
 }
 
-/// What is held against nodes.
+/// Backoff state of the parents that failed recently.
 #[derive(Clone, Debug, Default)]
 pub struct Doubts {
-    held: BTreeMap<u64, Doubt>,
+    penalties: BTreeMap<u64, Penalty>,
 }
 
 impl Doubts {
-    /// A node fell silent, refused, or had nothing that is of use.
+    /// Records that a node timed out, refused a request or had no usable stream.
     pub fn failed(&mut self, node: u64, now: u64) {
-        self.held.retain(|_, doubt| now < doubt.until + FORGIVEN_MS);
-        let lasts = self.held.get(&node).map_or(FIRST_MS, |doubt| match now < doubt.until {
-            // One failure, noticed twice.
-            true => doubt.lasted,
-            false => (doubt.lasted * 2).min(LONGEST_MS),
-        });
-        let doubt = Doubt {
-            until: now + lasts,
-            lasted: lasts,
+        self.penalties.retain(|_, penalty| now < penalty.until + RESET_AFTER_MS);
+        let duration = self
+            .penalties
+            .get(&node)
+            .map_or(INITIAL_PENALTY_MS, |penalty| match now < penalty.until {
+                // A failure during the penalty is the same failure reported again.
+                true => penalty.duration,
+                false => (penalty.duration * 2).min(MAX_PENALTY_MS),
+            });
+        let penalty = Penalty {
+            until: now + duration,
+            duration,
         };
-        self.held.insert(node, doubt);
+        self.penalties.insert(node, penalty);
     }
 
-    /// Until when a node is doubted, if it is.
+    /// When the node's penalty ends, or `None` if it has none.
     pub fn until(&self, node: u64, now: u64) -> Option<u64> {
-        self.held
+        self.penalties
             .get(&node)
-            .map(|doubt| doubt.until)
+            .map(|penalty| penalty.until)
             .filter(|until| now < *until)
     }
 
-    /// Puts those that are doubted last; among them the one that is trusted again first comes first.
+    /// Moves penalised nodes to the end, ordered by when their penalty ends. The sort is stable.
     pub fn order(&self, nodes: &mut [u64], now: u64) {
         nodes.sort_by_key(|node| self.until(*node, now));
     }
@@ -57,44 +60,47 @@ mod tests {
     use super::*;
 
     #[track_caller]
-    fn check(doubts: &Doubts, now: u64, expect: [u64; 3]) {
+    fn check(backoff: &Doubts, now: u64, expect: [u64; 3]) {
         let mut nodes = [1, 2, 3];
-        doubts.order(&mut nodes, now);
+        backoff.order(&mut nodes, now);
         assert_eq!(nodes, expect, "at {now}");
     }
 
     #[test]
-    fn who_failed_is_asked_last_for_a_while() {
-        let mut doubts = Doubts::default();
-        check(&doubts, 0, [1, 2, 3]);
-        doubts.failed(1, 0);
-        check(&doubts, 0, [2, 3, 1]);
-        doubts.failed(2, 500);
-        check(&doubts, 1_999, [3, 1, 2]);
-        check(&doubts, 2_000, [1, 3, 2]);
-        check(&doubts, 2_500, [1, 2, 3]);
+    fn a_failed_parent_is_tried_last_until_its_penalty_ends() {
+        let mut backoff = Doubts::default();
+        check(&backoff, 0, [1, 2, 3]);
+        backoff.failed(1, 0);
+        check(&backoff, 0, [2, 3, 1]);
+        backoff.failed(2, 500);
+        check(&backoff, 1_999, [3, 1, 2]);
+        check(&backoff, 2_000, [1, 3, 2]);
+        check(&backoff, 2_500, [1, 2, 3]);
     }
 
     #[test]
-    fn doubts_double_until_a_node_did_well_for_a_minute() {
-        let mut doubts = Doubts::default();
-        let (mut now, mut lasted) = (0, alloc::vec::Vec::new());
+    fn penalty_doubles_and_resets_after_a_healthy_minute() {
+        let mut backoff = Doubts::default();
+        let (mut now, mut durations) = (0, alloc::vec::Vec::new());
         for _ in 0..7 {
-            doubts.failed(1, now);
-            let until = doubts.until(1, now).unwrap_or(now);
-            lasted.push(until - now);
+            backoff.failed(1, now);
+            let until = backoff.until(1, now).unwrap_or(now);
+            durations.push(until - now);
             now = until;
         }
-        assert_eq!(lasted, [2_000, 4_000, 8_000, 16_000, 32_000, 64_000, 64_000]);
-        doubts.failed(1, now + FORGIVEN_MS);
-        assert_eq!(doubts.until(1, now + FORGIVEN_MS), Some(now + FORGIVEN_MS + FIRST_MS));
+        assert_eq!(durations, [2_000, 4_000, 8_000, 16_000, 32_000, 64_000, 64_000]);
+        backoff.failed(1, now + RESET_AFTER_MS);
+        assert_eq!(
+            backoff.until(1, now + RESET_AFTER_MS),
+            Some(now + RESET_AFTER_MS + INITIAL_PENALTY_MS)
+        );
     }
 
     #[test]
-    fn one_failure_that_is_noticed_twice_counts_once() {
-        let mut doubts = Doubts::default();
-        doubts.failed(1, 0);
-        doubts.failed(1, 10);
-        assert_eq!(doubts.until(1, 10), Some(10 + FIRST_MS));
+    fn a_failure_reported_twice_counts_once() {
+        let mut backoff = Doubts::default();
+        backoff.failed(1, 0);
+        backoff.failed(1, 10);
+        assert_eq!(backoff.until(1, 10), Some(10 + INITIAL_PENALTY_MS));
     }
 }

@@ -1,35 +1,36 @@
-//! Who wants an auction's stream at this node, and so whether this node asks its parent for it: the first who wants it
-//! subscribes, the last who leaves unsubscribes, and however many there are, one copy comes in.
+//! Tracks the demand for one auction's stream at this node: local viewers and child nodes. The node subscribes to its
+//! parent when the first one arrives and unsubscribes when the last leaves, so it receives one copy however many there
+//! are.
 //!
-//! A node below has a lease, which says that it may ask for packets; they go to it once it did. So a node can hold a lease
-//! at a spare parent, which then has the stream at hand, and be sent nothing until it needs it.
+//! A child's lease only entitles it to request packets. None are sent until it does. A child can therefore hold a lease
+//! at a standby parent, which keeps the stream ready for a failover.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-/// What the node is to do towards its parent.
+/// The change that this node must make to its subscription at its parent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Upstream {
-    /// Ask for the stream.
+pub enum UpstreamAction {
+    /// Subscribe to the stream.
     Subscribe,
-    /// Give it back.
+    /// Unsubscribe from the stream.
     Unsubscribe,
 }
 
-/// What a node below holds.
+/// A child node's lease.
 #[derive(Clone, Copy, Debug)]
 struct Lease {
-    /// When it ends, ms.
-    until: u64,
-    /// Hops below this node.
+    /// Expiry time (ms).
+    expires_at: u64,
+    /// Depth of the subtree below this node through this child, in hops.
     depth: u32,
-    /// The node's newest ask for packets; its own count.
-    ask: Option<u32>,
-    /// Live packets go to it.
-    is_fed: bool,
+    /// Id of the child's latest request for packets.
+    last_request: Option<u32>,
+    /// Whether live packets are forwarded to the child.
+    is_forwarding: bool,
 }
 
-/// Viewers here and nodes below, of one auction.
+/// The local viewers and child nodes of one auction's stream.
 #[derive(Clone, Debug, Default)]
 pub struct Demand {
     viewers: u64,
@@ -37,115 +38,119 @@ pub struct Demand {
 }
 
 impl Demand {
-    fn change<R>(&mut self, act: impl FnOnce(&mut Demand) -> R) -> (R, Option<Upstream>) {
+    fn change<R>(&mut self, update: impl FnOnce(&mut Demand) -> R) -> (R, Option<UpstreamAction>) {
         let before = self.is_wanted();
-        let result = act(self);
+        let result = update(self);
         let upstream = match (before, self.is_wanted()) {
-            (false, true) => Some(Upstream::Subscribe),
-            (true, false) => Some(Upstream::Unsubscribe),
+            (false, true) => Some(UpstreamAction::Subscribe),
+            (true, false) => Some(UpstreamAction::Unsubscribe),
             _ => None,
         };
         (result, upstream)
     }
 
-    /// A viewer came.
-    pub fn viewer_came(&mut self) -> Option<Upstream> {
+    /// Adds a local viewer.
+    pub fn viewer_came(&mut self) -> Option<UpstreamAction> {
         self.change(|demand| demand.viewers += 1).1
     }
 
-    /// A viewer left.
-    pub fn viewer_left(&mut self) -> Option<Upstream> {
+    /// Removes a local viewer.
+    pub fn viewer_left(&mut self) -> Option<UpstreamAction> {
         self.change(|demand| demand.viewers = demand.viewers.saturating_sub(1))
             .1
     }
 
-    /// A node below takes or renews a lease; `depth`: the hops below this node that it stands for. The first part: it is new.
-    pub fn lease(&mut self, node: u64, until: u64, depth: u32) -> (bool, Option<Upstream>) {
+    /// Grants or renews a child's lease. `depth` is the number of hops below this node through that child. The boolean
+    /// is true for a new lease.
+    pub fn lease(&mut self, node: u64, expires_at: u64, depth: u32) -> (bool, Option<UpstreamAction>) {
         self.change(|demand| {
             let before = demand.leases.get(&node).copied();
             let lease = Lease {
-                until,
+                expires_at,
                 depth,
-                ask: before.and_then(|lease| lease.ask),
-                is_fed: before.is_some_and(|lease| lease.is_fed),
+                last_request: before.and_then(|lease| lease.last_request),
+                is_forwarding: before.is_some_and(|lease| lease.is_forwarding),
             };
             demand.leases.insert(node, lease).is_none()
         })
     }
 
-    /// A node below asks for packets. True: it may, and this ask wasn't heard yet.
-    pub fn ask(&mut self, node: u64, ask: u32) -> bool {
+    /// Records a child's request for packets. Returns false if it has no lease or the request is a duplicate.
+    pub fn ask(&mut self, node: u64, request: u32) -> bool {
         let Some(lease) = self.leases.get_mut(&node) else {
             return false;
         };
-        lease.ask.replace(ask) != Some(ask)
+        lease.last_request.replace(request) != Some(request)
     }
 
-    /// From now on live packets go to a node below. False: it has no lease.
+    /// Starts forwarding live packets to a child. Returns false if it has no lease.
     pub fn feed(&mut self, node: u64) -> bool {
         let lease = self.leases.get_mut(&node);
-        lease.map(|lease| lease.is_fed = true).is_some()
+        lease.map(|lease| lease.is_forwarding = true).is_some()
     }
 
-    /// Another stream: nobody below has asked for its packets yet.
+    /// Resets the children's requests when a new stream replaces the old one. Their leases stay.
     pub fn another_stream(&mut self) {
         for lease in self.leases.values_mut() {
-            (lease.ask, lease.is_fed) = (None, false);
+            (lease.last_request, lease.is_forwarding) = (None, false);
         }
     }
 
-    /// A node below gives its lease back. The first part: it had one.
-    pub fn release(&mut self, node: u64) -> (bool, Option<Upstream>) {
+    /// Ends a child's lease at its request. The boolean is true if it had one.
+    pub fn release(&mut self, node: u64) -> (bool, Option<UpstreamAction>) {
         self.change(|demand| demand.leases.remove(&node).is_some())
     }
 
-    /// Ends the leases that weren't renewed; gives the nodes whose leases ended.
-    pub fn expire(&mut self, now: u64) -> (Vec<u64>, Option<Upstream>) {
+    /// Removes expired leases and returns their nodes.
+    pub fn expire(&mut self, now: u64) -> (Vec<u64>, Option<UpstreamAction>) {
         self.change(|demand| {
-            let ended: Vec<u64> = demand
+            let expired: Vec<u64> = demand
                 .leases
                 .iter()
-                .filter(|(_, lease)| lease.until <= now)
+                .filter(|(_, lease)| lease.expires_at <= now)
                 .map(|(n, _)| *n)
                 .collect();
-            demand.leases.retain(|_, lease| lease.until > now);
-            ended
+            demand.leases.retain(|_, lease| lease.expires_at > now);
+            expired
         })
     }
 
-    /// Anybody wants the stream here.
+    /// Whether there is any local viewer or lease.
     pub fn is_wanted(&self) -> bool {
         self.viewers > 0 || !self.leases.is_empty()
     }
 
-    /// Viewers here.
+    /// Number of local viewers.
     pub fn viewers(&self) -> u64 {
         self.viewers
     }
 
-    /// Nodes below to which live packets go.
+    /// The children that receive live packets.
     pub fn fed(&self) -> impl Iterator<Item = u64> + '_ {
-        self.leases.iter().filter(|(_, lease)| lease.is_fed).map(|(n, _)| *n)
+        self.leases
+            .iter()
+            .filter(|(_, lease)| lease.is_forwarding)
+            .map(|(n, _)| *n)
     }
 
-    /// Nodes below that have a lease.
+    /// The children that hold a lease.
     pub fn leased(&self) -> impl Iterator<Item = u64> + '_ {
         self.leases.keys().copied()
     }
 
-    /// A node below has a lease.
+    /// Whether this child holds a lease.
     pub fn is_leased(&self, node: u64) -> bool {
         self.leases.contains_key(&node)
     }
 
-    /// A node below asked for packets since it took its lease.
+    /// Whether this child has requested packets under its current lease.
     pub fn has_asked(&self, node: u64) -> bool {
         self.leases
             .get(&node)
-            .is_some_and(|lease| lease.ask.is_some() || lease.is_fed)
+            .is_some_and(|lease| lease.last_request.is_some() || lease.is_forwarding)
     }
 
-    /// Hops below this node.
+    /// Depth of the subtree below this node, in hops.
     pub fn depth(&self) -> u32 {
         self.leases.values().map(|lease| lease.depth).max().unwrap_or(0)
     }
@@ -157,36 +162,36 @@ mod tests {
     use alloc::vec;
 
     #[test]
-    fn first_viewer_subscribes_last_leaves() {
+    fn first_viewer_subscribes_and_last_unsubscribes() {
         let mut demand = Demand::default();
-        assert_eq!(demand.viewer_came(), Some(Upstream::Subscribe));
+        assert_eq!(demand.viewer_came(), Some(UpstreamAction::Subscribe));
         assert_eq!(demand.viewer_came(), None);
         assert_eq!(demand.viewer_left(), None);
-        assert_eq!(demand.viewer_left(), Some(Upstream::Unsubscribe));
+        assert_eq!(demand.viewer_left(), Some(UpstreamAction::Unsubscribe));
         assert_eq!(demand.viewer_left(), None);
     }
 
     #[test]
-    fn a_lease_is_demand_too_until_it_ends() {
+    fn a_lease_counts_as_demand_until_it_expires() {
         let mut demand = Demand::default();
-        assert_eq!(demand.lease(7, 2_000, 1), (true, Some(Upstream::Subscribe)));
+        assert_eq!(demand.lease(7, 2_000, 1), (true, Some(UpstreamAction::Subscribe)));
         assert_eq!(demand.lease(7, 2_500, 1), (false, None));
         assert_eq!(demand.viewer_came(), None);
         assert_eq!(demand.expire(2_499), (vec![], None));
         assert_eq!(demand.expire(2_500), (vec![7], None));
-        assert_eq!(demand.viewer_left(), Some(Upstream::Unsubscribe));
+        assert_eq!(demand.viewer_left(), Some(UpstreamAction::Unsubscribe));
     }
 
     #[test]
-    fn a_lease_given_back_ends_at_once() {
+    fn a_released_lease_ends_immediately() {
         let mut demand = Demand::default();
         demand.lease(7, 2_000, 1);
         assert_eq!(demand.release(8), (false, None));
-        assert_eq!(demand.release(7), (true, Some(Upstream::Unsubscribe)));
+        assert_eq!(demand.release(7), (true, Some(UpstreamAction::Unsubscribe)));
     }
 
     #[test]
-    fn packets_go_to_who_asked_and_until_the_lease_ends() {
+    fn forwards_from_the_request_until_the_lease_ends() {
         let mut demand = Demand::default();
         assert!(!demand.ask(7, 1) && !demand.feed(7), "without a lease");
         demand.lease(7, 2_000, 1);
@@ -205,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn the_deepest_lease_counts_while_it_lasts() {
+    fn depth_follows_the_deepest_live_lease() {
         let mut demand = Demand::default();
         demand.lease(7, 1_000, 2);
         demand.lease(8, 2_000, 1);

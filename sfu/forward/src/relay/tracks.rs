@@ -1,13 +1,15 @@
-//! Which of a stream's tracks a node below wants: all that is no layer of the picture, and of the layers those that somebody looks at
-//! there. It has a lease (`subscription`) for the stream, and changes its mind while it lasts.
+//! Which tracks of a stream each child node subscribes to.
+//!
+//! A child takes every non-simulcast track, and only those simulcast layers that someone below it is watching. It can
+//! change its selection while its lease (see [`super::subscription`]) lasts.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-/// Tracks that a stream may have.
+/// Most tracks in one stream.
 pub const TRACKS_MAX: u8 = 8;
 
-/// A choice of tracks, by their numbers.
+/// A set of track numbers, as a bitmask.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Tracks(u8);
 
@@ -18,68 +20,68 @@ impl Default for Tracks {
 }
 
 impl Tracks {
-    /// None.
+    /// The empty set.
     pub const NONE: Tracks = Tracks(0);
-    /// All that there are, and that may come.
+    /// Every track, including those added later.
     pub const ALL: Tracks = Tracks(u8::MAX);
 
-    /// As a request names them: a bit for each. 0: all, for who doesn't know yet what there is.
+    /// Decodes the bitmask of a request. 0 means all tracks, for a child that does not know the stream's tracks yet.
     pub fn asked(bits: u32) -> Tracks {
         if bits == 0 { Tracks::ALL } else { Tracks(bits as u8) }
     }
 
-    /// A bit for each.
+    /// The bitmask.
     pub fn bits(self) -> u32 {
         u32::from(self.0)
     }
 
-    /// With this one, too.
+    /// Adds a track.
     pub fn with(self, track: u8) -> Tracks {
         Tracks(self.0 | 1u8.checked_shl(u32::from(track)).unwrap_or(0))
     }
 
-    /// With those, too.
+    /// The union of both sets.
     pub fn and(self, others: Tracks) -> Tracks {
         Tracks(self.0 | others.0)
     }
 
-    /// This one is chosen.
+    /// Whether the set contains `track`.
     pub fn has(self, track: u8) -> bool {
         Tracks::NONE.with(track).0 & self.0 != 0
     }
 }
 
-/// What the nodes below want.
+/// The track selection of each child node.
 #[derive(Clone, Debug, Default)]
 pub struct Wants {
-    /// Who isn't here wants all.
+    /// A node without an entry gets all tracks.
     nodes: BTreeMap<u64, Tracks>,
 }
 
 impl Wants {
-    /// A node wants these from now on. `leased`: the nodes that have a lease; what others wanted is forgotten.
+    /// Sets a node's selection, and drops the selections of nodes that are not in `leased`.
     pub fn want(&mut self, node: u64, tracks: Tracks, leased: &[u64]) {
         self.nodes.retain(|node, _| leased.contains(node));
         self.nodes.insert(node, tracks);
     }
 
-    /// What a node wants.
+    /// A node's selection.
     pub fn of(&self, node: u64) -> Tracks {
         self.nodes.get(&node).copied().unwrap_or_default()
     }
 
-    /// What these nodes want together.
+    /// The union of these nodes' selections.
     pub fn together(&self, nodes: &[u64]) -> Tracks {
         nodes.iter().fold(Tracks::NONE, |all, node| all.and(self.of(*node)))
     }
 
-    /// Of these nodes those that want a track, by its number; empty where there is no node.
+    /// For each track number, those of `nodes` that subscribe to it. Empty if `nodes` is empty.
     pub fn by_track(&self, nodes: &[u64]) -> Vec<Vec<u64>> {
         if nodes.is_empty() {
             return Vec::new();
         }
-        let wanting = |track| nodes.iter().copied().filter(move |node| self.of(*node).has(track));
-        (0..TRACKS_MAX).map(|track| wanting(track).collect()).collect()
+        let subscribers = |track| nodes.iter().copied().filter(move |node| self.of(*node).has(track));
+        (0..TRACKS_MAX).map(|track| subscribers(track).collect()).collect()
     }
 }
 
@@ -89,23 +91,29 @@ mod tests {
     use alloc::vec;
 
     #[test]
-    fn a_node_gets_the_tracks_that_it_names() {
-        let mut wants = Wants::default();
-        assert_eq!((wants.by_track(&[]), wants.together(&[])), (vec![], Tracks::NONE));
-        wants.want(7, Tracks::asked(0b101), &[7]);
-        wants.want(8, Tracks::asked(0b001), &[7, 8]);
-        assert_eq!(wants.by_track(&[7, 8])[..4], [vec![7, 8], vec![], vec![7], vec![]]);
-        assert_eq!(wants.together(&[7, 8]).bits(), 0b101);
-        // It changes its mind; one that names none, or was never heard, gets all.
-        wants.want(8, Tracks::asked(0), &[7, 8]);
-        assert_eq!(wants.by_track(&[7, 8, 9])[1], [8, 9]);
-        // A lease that ended took its choice with it.
-        wants.want(8, Tracks::NONE, &[8]);
-        assert_eq!(wants.together(&[7]), Tracks::ALL);
+    fn a_node_gets_the_tracks_it_selects() {
+        let mut subscriptions = Wants::default();
+        assert_eq!(
+            (subscriptions.by_track(&[]), subscriptions.together(&[])),
+            (vec![], Tracks::NONE)
+        );
+        subscriptions.want(7, Tracks::asked(0b101), &[7]);
+        subscriptions.want(8, Tracks::asked(0b001), &[7, 8]);
+        assert_eq!(
+            subscriptions.by_track(&[7, 8])[..4],
+            [vec![7, 8], vec![], vec![7], vec![]]
+        );
+        assert_eq!(subscriptions.together(&[7, 8]).bits(), 0b101);
+        // A selection can change. An empty bitmask or an unknown node gets all tracks.
+        subscriptions.want(8, Tracks::asked(0), &[7, 8]);
+        assert_eq!(subscriptions.by_track(&[7, 8, 9])[1], [8, 9]);
+        // A selection ends with its lease.
+        subscriptions.want(8, Tracks::NONE, &[8]);
+        assert_eq!(subscriptions.together(&[7]), Tracks::ALL);
     }
 
     #[test]
-    fn a_track_beyond_the_last_is_never_chosen() {
+    fn an_out_of_range_track_is_never_selected() {
         assert!(!Tracks::ALL.has(TRACKS_MAX) && Tracks::NONE.with(TRACKS_MAX) == Tracks::NONE);
     }
 }

@@ -1,37 +1,40 @@
-//! Whom a node asks for an auction's stream: a tree, so that one copy crosses to each region and nobody serves too many.
+//! Parent selection in the relay tree. The tree sends one copy of a stream to each region and bounds every node's
+//! fan-out.
 //!
 //! ```text
-//!   origin (east) --+--> heads of east's groups ------> the others of each group
-//!                   '--> root of west (rank 1) --+----> rank 2, the root's spare
-//!                                                '----> heads of west's groups --> the others of each group
+//!   origin (east) --+--> heads of east's groups ------> other members of each group
+//!                   '--> root of west (rank 1) --+----> rank 2, the standby root
+//!                                                '----> heads of west's groups --> other members of each group
 //! ```
 //!
-//! Ranks come from rendezvous hashing of (auction, node). A node's place follows from its rank among *all* nodes of the map, up
-//! or not, so places stay when a node dies: whoever asked it asks the next above, and nobody else moves. Everybody asks
-//! only nodes of a higher rank, or the origin: there is no ring, whoever stands in for whom.
+//! Nodes are ranked by rendezvous hashing of (auction, node). A node's position depends on its rank among *all* nodes
+//! in the cluster map, up or down. When a node fails, only its children move, to their next candidate. A node only
+//! subscribes to a higher-ranked node or the origin, so no failover can create a cycle.
 
 use alloc::vec::Vec;
 
-/// Nodes that one node serves with an auction's stream. It holds for foreign regions of up to 257 nodes and a home region of
-/// 17 for each group (16 less the foreign regions), while rank 1 or 2 of each is up; where both are down, the next stands in
-/// beside leading its own group.
+/// Most children of one node for one stream.
+///
+/// The bound holds for remote regions of up to 257 nodes, and for an origin region of 17 nodes per group (it has 16
+/// groups, minus one per remote region). It also requires rank 1 or 2 of each remote region to be up. Otherwise the
+/// next node acts as root in addition to heading its own group.
 pub const DEGREE_MAX: usize = 16;
-/// Rank 1 and 2 of a foreign region lead no group: one of them is its root, the other its spare.
+/// Ranks 1 and 2 of a remote region head no group: they are its root and standby root.
 const ROOTS: usize = 2;
 
-/// A node that carries media.
+/// An SFU node in the cluster map.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Member<'a> {
-    /// Its id.
+    /// Node id.
     pub node: u64,
-    /// Its region.
+    /// The node's region.
     pub region: &'a str,
-    /// It may serve others: it is alive, and isn't being drained.
+    /// Whether the node can be a parent: it is alive and not draining.
     pub is_up: bool,
 }
 
-/// A node's weight for an auction: FNV-1a over the auction, mixed with the node (SplitMix64's finisher). Fixed
-/// forever: nodes of different versions must agree (`golden` below).
+/// A node's rendezvous weight for an auction: FNV-1a of the auction id, mixed with the node id by the SplitMix64
+/// finaliser. It must never change, because nodes of different versions have to agree (see the `golden` test).
 pub fn weight(auction: &str, node: u64) -> u64 {
     let mut hash = 0xcbf2_9ce4_8422_2325u64;
     for byte in auction.bytes() {
@@ -48,43 +51,48 @@ pub fn rank(auction: &str, members: &mut [Member<'_>]) {
     members.sort_by_key(|m| (core::cmp::Reverse(weight(auction, m.node)), m.node));
 }
 
-/// Whom `me` asks for the stream that `origin` takes in: the parent first, then its spare, then who else stands in.
-/// `ranked`: all nodes of the map in the auction's rendezvous order. Empty: nobody is to be asked (`me` is the origin, or one
-/// of the two isn't in the map).
+/// Candidate parents of `me` for a stream published at `origin`, in order of preference: parent, standby, then further
+/// fallbacks.
+///
+/// `ranked` holds all nodes of the cluster map, sorted by [`rank`]. The result is empty if `me` is the origin or either
+/// node is not in the map.
 pub fn parents(me: u64, origin: u64, ranked: &[Member<'_>]) -> Vec<u64> {
     let region_of = |node| ranked.iter().find(|m| m.node == node).map(|m| m.region);
-    let (Some(here), Some(there)) = (region_of(me), region_of(origin)) else {
+    let (Some(my_region), Some(origin_region)) = (region_of(me), region_of(origin)) else {
         return Vec::new();
     };
     if me == origin {
         return Vec::new();
     }
-    let is_home = here == there;
+    let is_home = my_region == origin_region;
     let (roots, groups) = if is_home {
-        (0, DEGREE_MAX.saturating_sub(foreign_regions(there, ranked)).max(1))
+        (
+            0,
+            DEGREE_MAX.saturating_sub(remote_regions(origin_region, ranked)).max(1),
+        )
     } else {
         (ROOTS, DEGREE_MAX - 1)
     };
     let above: Vec<&Member<'_>> = ranked
         .iter()
-        .filter(|m| m.region == here && m.node != origin)
+        .filter(|m| m.region == my_region && m.node != origin)
         .take_while(|m| m.node != me)
         .collect();
-    let mut list = Vec::new();
-    if let Some(place) = above.len().checked_sub(roots) {
-        let group = above.iter().skip(roots).skip(place % groups).step_by(groups);
-        list.extend(group.filter(|m| m.is_up).map(|m| m.node).take(2));
+    let mut candidates = Vec::new();
+    if let Some(position) = above.len().checked_sub(roots) {
+        let group = above.iter().skip(roots).skip(position % groups).step_by(groups);
+        candidates.extend(group.filter(|m| m.is_up).map(|m| m.node).take(2));
     }
     if !is_home {
         let first = above.iter().filter(|m| m.is_up).map(|m| m.node).take(ROOTS);
-        let others: Vec<u64> = first.filter(|node| !list.contains(node)).collect();
-        list.extend(others);
+        let others: Vec<u64> = first.filter(|node| !candidates.contains(node)).collect();
+        candidates.extend(others);
     }
-    list.push(origin);
-    list
+    candidates.push(origin);
+    candidates
 }
 
-fn foreign_regions(home: &str, ranked: &[Member<'_>]) -> usize {
+fn remote_regions(home: &str, ranked: &[Member<'_>]) -> usize {
     let is_first = |(index, member): &(usize, &Member<'_>)| ranked[..*index].iter().all(|m| m.region != member.region);
     ranked
         .iter()
@@ -126,7 +134,7 @@ mod tests {
         assert_eq!(
             parents(me, origin, &ranked),
             expect,
-            "{me} asks for what comes in at {origin}; down: {down:?}"
+            "node {me}, origin {origin}; down: {down:?}"
         );
     }
 
@@ -143,11 +151,11 @@ mod tests {
     }
 
     #[test]
-    fn who_is_down_is_stood_in_for() {
+    fn skips_nodes_that_are_down() {
         check(7, 1, &[5], &[6, 1]);
         check(6, 1, &[5], &[1]);
         check(7, 1, &[5, 6], &[1]);
-        // The stream comes in there, whether it would serve others or not.
+        // The origin is always a candidate, even when it is marked down.
         check(5, 1, &[1], &[1]);
     }
 
@@ -165,17 +173,17 @@ mod tests {
 
     const REGIONS: [&str; 4] = ["east", "west", "north", "south"];
 
-    /// A cluster in an auction's order: up to 200 nodes a region, some of them down; node 1 is always up.
+    /// A ranked cluster with up to 200 nodes per region, some of them down. Node 1 is always up.
     fn clusters() -> impl Strategy<Value = Vec<Member<'static>>> {
         let sizes = proptest::collection::vec(1usize..=200, 1..=REGIONS.len());
-        (sizes, "[a-z]{1,8}", any::<u64>(), 0u64..60).prop_map(|(sizes, auction, dice, percent)| {
+        (sizes, "[a-z]{1,8}", any::<u64>(), 0u64..60).prop_map(|(sizes, auction, seed, percent)| {
             let regions = REGIONS.iter().zip(sizes).flat_map(|(r, n)| core::iter::repeat_n(*r, n));
             let mut members: Vec<Member<'_>> = (1..)
                 .zip(regions)
                 .map(|(node, region)| Member {
                     node,
                     region,
-                    is_up: node == 1 || weight("down", node ^ dice) % 100 >= percent,
+                    is_up: node == 1 || weight("down", node ^ seed) % 100 >= percent,
                 })
                 .collect();
             rank(&auction, &mut members);
@@ -183,17 +191,17 @@ mod tests {
         })
     }
 
-    /// Who asks whom first, of those that are up.
+    /// Maps each live node to its first-choice parent.
     fn tree(origin: u64, ranked: &[Member<'_>]) -> BTreeMap<u64, u64> {
-        let asks = |m: &Member<'_>| Some((m.node, *parents(m.node, origin, ranked).first()?));
-        ranked.iter().filter(|m| m.is_up).filter_map(asks).collect()
+        let edge = |m: &Member<'_>| Some((m.node, *parents(m.node, origin, ranked).first()?));
+        ranked.iter().filter(|m| m.is_up).filter_map(edge).collect()
     }
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn everybody_is_reached_within_three_hops(ranked in clusters()) {
+        fn every_node_is_within_three_hops_of_the_origin(ranked in clusters()) {
             let tree = tree(1, &ranked);
             for member in ranked.iter().filter(|m| m.is_up) {
                 let (mut at, mut hops) = (member.node, 0);
@@ -206,18 +214,18 @@ mod tests {
         }
 
         #[test]
-        fn one_node_of_each_foreign_region_asks_the_origin(ranked in clusters()) {
+        fn one_node_per_remote_region_subscribes_to_the_origin(ranked in clusters()) {
             let region = |node| ranked.iter().find(|m| m.node == node).map(|m| m.region);
-            let mut askers: Vec<_> = tree(1, &ranked).iter().filter(|(_, p)| **p == 1).map(|(n, _)| region(*n)).collect();
-            askers.retain(|r| *r != region(1));
-            let all = askers.len();
-            askers.sort_unstable();
-            askers.dedup();
-            prop_assert_eq!(all, askers.len());
+            let mut children: Vec<_> = tree(1, &ranked).iter().filter(|(_, p)| **p == 1).map(|(n, _)| region(*n)).collect();
+            children.retain(|r| *r != region(1));
+            let all = children.len();
+            children.sort_unstable();
+            children.dedup();
+            prop_assert_eq!(all, children.len());
         }
 
         #[test]
-        fn nobody_serves_too_many(ranked in clusters()) {
+        fn fan_out_is_bounded(ranked in clusters()) {
             let mut served: BTreeMap<u64, usize> = BTreeMap::new();
             for parent in tree(1, &ranked).values() {
                 *served.entry(*parent).or_default() += 1;
@@ -230,19 +238,19 @@ mod tests {
             }
         }
 
-        /// Whoever is asked, in whatever order of failures, ranks above who asks: there can be no ring.
+        /// Every candidate is the origin or outranks the child, so no order of failures creates a cycle.
         #[test]
-        fn only_those_above_are_asked(ranked in clusters()) {
-            let place: BTreeMap<u64, usize> = ranked.iter().enumerate().map(|(at, m)| (m.node, at)).collect();
+        fn candidates_outrank_the_child(ranked in clusters()) {
+            let position: BTreeMap<u64, usize> = ranked.iter().enumerate().map(|(at, m)| (m.node, at)).collect();
             for member in &ranked {
                 for parent in parents(member.node, 1, &ranked) {
-                    prop_assert!(parent == 1 || place[&parent] < place[&member.node], "{member:?} asks {parent}");
+                    prop_assert!(parent == 1 || position[&parent] < position[&member.node], "{member:?} has candidate {parent}");
                 }
             }
         }
 
         #[test]
-        fn a_dead_node_moves_its_own_children_only_and_to_their_spare(ranked in clusters(), dies in any::<prop::sample::Index>()) {
+        fn a_failure_moves_only_that_nodes_children_to_their_standby(ranked in clusters(), dies in any::<prop::sample::Index>()) {
             let before = tree(1, &ranked);
             let mut after = ranked.clone();
             let dead = dies.get(&ranked).node;

@@ -1,153 +1,153 @@
-//! Frames between two nodes: what is inside a trunk's encrypted datagram.
+//! Wire format of the trunk, the encrypted UDP flow between two SFU nodes. Each datagram carries one frame.
 //!
 //! ```text
-//!   datagram   key id u64 | counter u64 | sealed( frame ) with AES-256-GCM; the first 16 bytes are authenticated too
+//!   datagram   key id u64 | counter u64 | frame, encrypted with AES-256-GCM (the first 16 bytes are the AAD)
 //!
-//!   media      1 | track u8 | epoch u32 | stream u64 | trunk sequence u32 | send stamp u32 | the RTP packet, unaltered
+//!   media      1 | track u8 | epoch u32 | stream u64 | trunk sequence u32 | send time u32 | unmodified RTP packet
 //!   nack       2 | track u8 | stream u64 | count u8 | trunk sequence u32 ...
 //!   keyframe   3 | track u8 | stream u64
-//!   ping       4 | send stamp u32          answered by a pong with the same stamp
-//!   pong       5 | send stamp u32
-//!   want       6 | stream u64 | ask u32 | count u8 | (track u8 | next trunk sequence u32) ...
+//!   ping       4 | send time u32
+//!   pong       5 | the ping's send time u32
+//!   subscribe  6 | stream u64 | request id u32 | count u8 | (track u8 | next trunk sequence u32) ...
 //!   begin      7 | track u8 | stream u64 | first u32 | newest u32 | age u32
-//!   here       8                           the sender has nothing else to say, and lives
-//!   protect    9                           a child wants parities (`crate::relay::fec`) for the next `PROTECT_MS`
+//!   keepalive  8
+//!   enable FEC 9
 //!   parity    10 | track u8 | stream u64 | first u32 | count u8 | XOR of lengths u16 | XOR of the RTP packets
-//!   capture   32 | track u8 | stream u64 | RTP time u32 | its instant i64 | rate u32 | count u8 | leg u32 ...
-//!   ask time  33 | asked i64               answered by the time
-//!   time      34 | asked i64 | read i64
+//!   capture   32 | track u8 | stream u64 | RTP timestamp u32 | capture time i64 | clock rate u32 | count u8 | delay u32 ...
+//!   time req. 33 | request time i64
+//!   time      34 | request time i64 | responder's time i64
 //! ```
 //!
-//! A child that wants a stream's packets says from which number on it needs each track that it knows; other tracks begin with
-//! their newest picture group. A beginning tells the child the track's first number, the newest at that moment (what lies
-//! between comes in a burst), and for how many ms the first has been there.
+//! A child subscribes with the next sequence number it needs for each track it already has. Other tracks start with
+//! their latest GOP. The parent's begin frame gives the range of that initial burst and the age of its first packet.
 //!
-//! The trunk sequence is the low half of the packet's extended number at the origin, the same on every hop: so a node may
-//! ask any other for what it misses, and knows a packet that it has already. Stamps are ms on the sender's clock,
-//! instants and legs (from capture to each node of the way) µs on it. Numbers are big-endian.
+//! The trunk sequence is the low 32 bits of the packet's extended sequence number at the origin. It is the same on
+//! every hop, so a node can NACK any other node and detect duplicates.
+//!
+//! Integers are big-endian. Send times and ages are in ms, all other times in µs, each on its sender's clock.
 
 use crate::capture::Line;
 use alloc::vec::Vec;
 
-/// Datagram bytes before the sealed frame.
+/// Length of the datagram header that precedes the encrypted frame.
 pub const OUTER: usize = 16;
-/// Bytes of a media frame before its RTP packet.
-pub const MEDIA_HEAD: usize = 22;
-/// Numbers in one NACK frame.
+/// Length of a media frame's header.
+pub const MEDIA_HEADER_LEN: usize = 22;
+/// Most sequence numbers in one NACK frame.
 pub const NACK_MAX: usize = 255;
-/// Tracks in one want frame.
+/// Most tracks in one subscribe frame.
 pub const TRACKS_MAX: usize = crate::relay::tracks::TRACKS_MAX as usize;
-/// How long a child is sent parities after it asked for them, ms; it asks again before.
+/// How long one request enables FEC. The child renews it before it expires.
 pub const PROTECT_MS: u64 = 2_000;
-/// Legs in one capture frame: nodes of a way.
+/// Most per-hop delays in one capture frame.
 pub const LEGS_MAX: usize = 8;
 
-/// A frame, borrowed from its datagram.
+/// A trunk frame, borrowing from its decrypted datagram.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Frame<'a> {
-    /// A packet of a track.
+    /// One RTP packet.
     Media {
-        /// The publication's count at its origin.
+        /// Publication epoch, counted at the origin.
         epoch: u32,
-        /// The stream's number.
+        /// Stream id.
         stream: u64,
-        /// The track's number.
+        /// Track number.
         track: u8,
-        /// Low half of the packet's extended sequence number.
+        /// Low 32 bits of the packet's extended sequence number.
         sequence: u32,
-        /// When it was sent, ms on the sender's clock.
+        /// Send time (ms on the sender's clock).
         stamp: u32,
         /// The publisher's packet.
         rtp: &'a [u8],
     },
-    /// Packets asked for again.
+    /// Requests retransmission of packets.
     Nack {
-        /// The stream's number.
+        /// Stream id.
         stream: u64,
-        /// The track's number.
+        /// Track number.
         track: u8,
-        /// Trunk sequences.
+        /// Trunk sequences of the missing packets.
         sequences: Vec<u32>,
     },
-    /// A keyframe asked for.
+    /// Requests a keyframe.
     Keyframe {
-        /// The stream's number.
+        /// Stream id.
         stream: u64,
-        /// The track's number.
+        /// Track number.
         track: u8,
     },
-    /// Asks for a pong.
+    /// Measures the round-trip time.
     Ping {
-        /// The asker's clock.
+        /// Send time (ms on the sender's clock).
         stamp: u32,
     },
-    /// Answers a ping.
+    /// Response to a ping.
     Pong {
-        /// The asker's clock, given back.
+        /// The ping's send time, echoed.
         stamp: u32,
     },
-    /// A child asks for the stream's packets, from now on.
+    /// A child asks its parent to start sending the stream.
     Want {
-        /// The stream's number.
+        /// Stream id.
         stream: u64,
-        /// The child's count of such asks: one that is repeated is answered once.
+        /// Request id, counted by the child, so that a retransmitted request is served once.
         ask: u32,
-        /// Tracks that the child has, and the next trunk sequence of each.
+        /// The tracks that the child already has, with the next trunk sequence it needs for each.
         next: Vec<(u8, u32)>,
     },
-    /// Where a track begins for a child that asked for it.
+    /// Tells a subscribing child where a track starts.
     Begin {
-        /// The stream's number.
+        /// Stream id.
         stream: u64,
-        /// The track's number.
+        /// Track number.
         track: u8,
-        /// Trunk sequence of its first packet.
+        /// Trunk sequence of the first packet.
         first: u32,
-        /// The newest at this moment.
+        /// Trunk sequence of the last packet of the initial burst.
         newest: u32,
-        /// How long the first has been at the sender, ms.
+        /// How long the sender has had the first packet (ms).
         age: u32,
     },
-    /// Nothing: the sender lives.
+    /// Keepalive.
     Here,
-    /// The way to the asker is long and bad: parities are to follow its packets.
+    /// Asks the parent to send FEC for the next [`PROTECT_MS`] (see [`crate::relay::fec`]).
     Protect,
-    /// The parity of some packets of a track.
+    /// XOR parity over consecutive packets of a track.
     Parity {
-        /// The stream's number.
+        /// Stream id.
         stream: u64,
-        /// The track's number.
+        /// Track number.
         track: u8,
-        /// Trunk sequence of the first of them.
+        /// Trunk sequence of the first protected packet.
         first: u32,
-        /// How many they are.
+        /// Number of protected packets.
         count: u8,
         /// XOR of their lengths.
         length: u16,
         /// XOR of their bytes.
         sum: &'a [u8],
     },
-    /// When a track was captured.
+    /// Maps a track's RTP timestamps to capture time.
     Capture {
-        /// The stream's number.
+        /// Stream id.
         stream: u64,
-        /// The track's number.
+        /// Track number.
         track: u8,
-        /// In the sender's clock.
+        /// The mapping, on the sender's clock.
         line: Line,
-        /// From capture until a picture is whole at each node of the way, the sender last.
+        /// Delay (µs) from capture until a frame is complete at each node on the path, ending with the sender.
         legs: Vec<u32>,
     },
-    /// Asks what the clock shows.
+    /// Requests the peer's clock reading, to estimate the clock offset.
     AskTime {
-        /// The asker's clock, µs.
+        /// Send time (µs on the requester's clock).
         asked: i64,
     },
-    /// What it shows.
+    /// Response to a time request.
     Time {
-        /// The asker's clock, given back.
+        /// The request's send time, echoed.
         asked: i64,
-        /// The answerer's, µs.
+        /// The responder's clock reading (µs).
         read: i64,
     },
 }
@@ -181,7 +181,7 @@ impl<'a> Reader<'a> {
         self.take().map(i64::from_be_bytes)
     }
 
-    /// A parity frame after its kind.
+    /// Reads the body of a parity frame.
     fn parity(&mut self) -> Option<Frame<'a>> {
         Some(Frame::Parity {
             track: self.u8()?,
@@ -193,8 +193,8 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// A want frame after its kind.
-    fn want(&mut self) -> Option<Frame<'a>> {
+    /// Reads the body of a subscribe frame.
+    fn subscribe(&mut self) -> Option<Frame<'a>> {
         let (stream, ask) = (self.u64()?, self.u32()?);
         let count = usize::from(self.u8()?).min(TRACKS_MAX);
         let next: Option<Vec<(u8, u32)>> = (0..count).map(|_| Some((self.u8()?, self.u32()?))).collect();
@@ -205,7 +205,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// A capture frame after its kind.
+    /// Reads the body of a capture frame.
     fn capture(&mut self) -> Option<Frame<'a>> {
         let (track, stream) = (self.u8()?, self.u64()?);
         let line = Line {
@@ -227,7 +227,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Appends fields.
+/// Appends big-endian fields to a buffer.
 struct Writer<'a>(&'a mut Vec<u8>);
 
 impl Writer<'_> {
@@ -322,7 +322,7 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// Reads a frame. None: not one.
+    /// Decodes a frame. `None` if it is malformed or of an unknown type.
     pub fn decode(bytes: &'a [u8]) -> Option<Frame<'a>> {
         let mut reader = Reader(bytes);
         let frame = match reader.u8()? {
@@ -358,7 +358,7 @@ impl<'a> Frame<'a> {
             },
             4 => Frame::Ping { stamp: reader.u32()? },
             5 => Frame::Pong { stamp: reader.u32()? },
-            6 => reader.want()?,
+            6 => reader.subscribe()?,
             7 => Frame::Begin {
                 track: reader.u8()?,
                 stream: reader.u64()?,
@@ -391,20 +391,20 @@ mod tests {
     fn check(frame: Frame<'_>) {
         let mut out = vec![];
         frame.encode(&mut out);
-        // What carries packets may end anywhere after its head.
+        // A frame with a variable-length payload is valid at any length past its header.
         let head = match frame {
-            Frame::Media { .. } => MEDIA_HEAD,
+            Frame::Media { .. } => MEDIA_HEADER_LEN,
             Frame::Parity { .. } => 17,
             _ => out.len(),
         };
         assert_eq!(Frame::decode(&out), Some(frame));
         for end in 0..head {
-            assert_eq!(Frame::decode(&out[..end]), None, "cut to {end}");
+            assert_eq!(Frame::decode(&out[..end]), None, "truncated to {end}");
         }
     }
 
     #[test]
-    fn frames_come_back() {
+    fn frames_round_trip() {
         check(Frame::Media {
             epoch: 1,
             stream: 2,
@@ -463,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn a_way_of_more_nodes_than_there_are_is_no_frame() {
+    fn rejects_a_capture_frame_with_too_many_hops() {
         let line = Line { rtp: 1, at: 2, rate: 3 };
         let (stream, track, legs) = (4, 5, vec![6; LEGS_MAX]);
         let mut out = vec![];
@@ -481,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn the_head_is_as_long_as_it_says() {
+    fn media_header_length_matches_the_constant() {
         let mut out = vec![];
         Frame::Media {
             epoch: 1,
@@ -492,12 +492,12 @@ mod tests {
             rtp: b"",
         }
         .encode(&mut out);
-        assert_eq!(out.len(), MEDIA_HEAD);
+        assert_eq!(out.len(), MEDIA_HEADER_LEN);
     }
 
     proptest! {
         #[test]
-        fn any_bytes_are_taken(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+        fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
             Frame::decode(&bytes);
         }
     }

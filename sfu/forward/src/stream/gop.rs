@@ -1,76 +1,77 @@
-//! Instant join: the newest picture group, replayed from the shared ring to a newcomer.
+//! GOP cache: replays the latest group of pictures from the packet cache, so that a new subscriber need not wait for a
+//! keyframe.
 //!
-//! Why the timestamps are squeezed: a player takes the first picture's arrival as its timestamp's due moment. If a second's
-//! worth of pictures came in a burst with their true timestamps, the player would stay a second behind for good. So
-//! the replayed pictures get timestamps a tick apart, ending at the newest picture's true one, and live goes on from
-//! there unchanged.
+//! A player anchors its playout clock to the arrival of the first frame. If a second of frames arrived in a burst with
+//! their original timestamps, it would stay a second behind. The replayed timestamps are therefore compressed to one
+//! step apart, ending at the newest frame's original timestamp. Live packets continue from there unchanged.
 //!
 //! ```text
-//!   true      0   3000  6000  9000 | 12000 (live)
-//!   squeezed 8730 8820  8910  9000 | 12000           step 90: a millisecond
+//!   original      0  3000  6000  9000 | 12000 (live)
+//!   compressed 8730  8820  8910  9000 | 12000           step: 90 ticks (1 ms)
 //! ```
 
 use alloc::vec::Vec;
 
-/// Pictures that a replay may hold; a longer group isn't replayed.
-pub const PICTURES_MAX: usize = 300;
+/// A GOP with more frames than this is not replayed.
+pub const FRAMES_MAX: usize = 300;
 
-/// Where the newest picture group of a track starts.
+/// Tracks where the latest GOP of a track starts.
 ///
-/// A relay gets its first group in one burst, from its parent's ring. Nobody starts with it before it is whole: who did would
-/// get the later pictures with their true timestamps, and stay behind.
+/// A relay receives its first GOP in one burst from its parent's cache. No subscriber starts until that burst is
+/// complete, because the remaining frames would keep their original timestamps and leave it behind live.
 #[derive(Clone, Debug, Default)]
 pub struct Group {
-    start: Option<Start>,
-    burst: Option<Burst>,
+    start: Option<KeyframeStart>,
+    burst: Option<ParentBurst>,
 }
 
 /// A keyframe's first packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Start {
+struct KeyframeStart {
     sequence: u64,
     timestamp: u32,
-    /// Since when it has been here, ms.
+    /// Arrival time (ms).
     since: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Burst {
-    /// The parent was asked.
-    Asked,
-    /// It is on its way: the number that ends it, since when the parent has had its keyframe, and that, once it is here.
-    Comes {
+enum ParentBurst {
+    /// The GOP was requested from the parent.
+    Requested,
+    /// The burst is arriving. Holds its last sequence number, when the parent received its keyframe, and that keyframe
+    /// once it arrives here.
+    Arriving {
         newest: u64,
         since: u64,
-        keyframe: Option<Start>,
+        keyframe: Option<KeyframeStart>,
     },
 }
 
 impl Group {
-    /// Takes note of a packet that starts a keyframe, at `now` ms. Several packets of one picture may say so (H.264's parameter
-    /// sets, and the slice behind them): the first of them does.
+    /// Records a packet that starts a keyframe, received at `now` (ms). If several packets of one frame qualify (H.264
+    /// parameter sets and the IDR slice), the lowest sequence number counts.
     pub fn keyframe(&mut self, sequence: u64, timestamp: u32, now: u64) {
-        let start = Start {
+        let start = KeyframeStart {
             sequence,
             timestamp,
             since: now,
         };
         match &mut self.burst {
-            Some(Burst::Comes { newest, keyframe, .. }) if sequence <= *newest => note(keyframe, start),
-            _ => note(&mut self.start, start),
+            Some(ParentBurst::Arriving { newest, keyframe, .. }) if sequence <= *newest => keep_newest(keyframe, start),
+            _ => keep_newest(&mut self.start, start),
         }
     }
 
-    /// The parent is asked for its newest group.
+    /// Records that the latest GOP was requested from the parent.
     pub fn ask(&mut self) {
-        self.burst = Some(Burst::Asked);
+        self.burst = Some(ParentBurst::Requested);
     }
 
-    /// The parent says what comes: packets up to `newest`, the first of which it has had since `since` (ms). None: no group,
-    /// the track goes on with the next packet. Only after an ask.
+    /// Applies the parent's response: the burst's last sequence number and when the parent received its first packet
+    /// (ms). `None` means that it has no GOP. Ignored unless a request is outstanding.
     pub fn comes(&mut self, burst: Option<(u64, u64)>) {
-        if let Some(Burst::Asked) = self.burst {
-            self.burst = burst.map(|(newest, since)| Burst::Comes {
+        if let Some(ParentBurst::Requested) = self.burst {
+            self.burst = burst.map(|(newest, since)| ParentBurst::Arriving {
                 newest,
                 since,
                 keyframe: None,
@@ -78,39 +79,39 @@ impl Group {
         }
     }
 
-    /// Takes note of any packet, after `keyframe`.
+    /// Records any packet. For the start of a keyframe, call [`Self::keyframe`] first.
     pub fn packet(&mut self, sequence: u64) {
         match self.burst {
-            Some(Burst::Comes { newest, .. }) if sequence < newest => {}
-            Some(Burst::Comes { since, keyframe, .. }) => {
+            Some(ParentBurst::Arriving { newest, .. }) if sequence < newest => {}
+            Some(ParentBurst::Arriving { since, keyframe, .. }) => {
                 self.burst = None;
                 if let Some(keyframe) = keyframe {
-                    note(&mut self.start, Start { since, ..keyframe });
+                    keep_newest(&mut self.start, KeyframeStart { since, ..keyframe });
                 }
             }
-            // What the parent said was lost.
-            Some(Burst::Asked) => self.burst = None,
+            // The parent's response was lost.
+            Some(ParentBurst::Requested) => self.burst = None,
             None => {}
         }
     }
 
-    /// A group is asked for, or on its way.
+    /// Whether a GOP is requested or still arriving.
     pub fn is_coming(&self) -> bool {
         self.burst.is_some()
     }
 
-    /// Since when the newest keyframe has been here, ms.
+    /// Arrival time of the latest keyframe (ms).
     pub fn since(&self) -> Option<u64> {
         self.start.map(|start| start.since)
     }
 
-    /// The first packet of the newest keyframe.
+    /// Sequence number of the latest keyframe's first packet.
     pub fn start(&self) -> Option<u64> {
         self.start.map(|start| start.sequence)
     }
 
-    /// The packet to start a newcomer with: the keyframe, if it isn't older than `age_max` ms and still in the ring. Where a
-    /// group is on its way, whatever it begins with.
+    /// The sequence number at which a new subscriber starts: the latest keyframe, if it is at most `age_max` ms old and
+    /// not before `oldest`, the start of the cache. While a GOP is arriving, returns `oldest`.
     pub fn replay_from(&self, now: u64, age_max: u64, oldest: u64) -> Option<u64> {
         if self.is_coming() {
             return Some(oldest);
@@ -120,9 +121,9 @@ impl Group {
     }
 }
 
-/// Keeps the newest picture's first packet.
-fn note(kept: &mut Option<Start>, start: Start) {
-    let is_better = |old: &Start| match start.timestamp == old.timestamp {
+/// Keeps the first packet of the newest keyframe.
+fn keep_newest(kept: &mut Option<KeyframeStart>, start: KeyframeStart) {
+    let is_better = |old: &KeyframeStart| match start.timestamp == old.timestamp {
         true => start.sequence < old.sequence,
         false => start.sequence > old.sequence,
     };
@@ -131,39 +132,40 @@ fn note(kept: &mut Option<Start>, start: Start) {
     }
 }
 
-/// The timestamps of one replay.
+/// The timestamp compression of one GOP replay.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    until: u64,
+    last_sequence: u64,
     step: u32,
-    /// True and squeezed timestamp of each picture, oldest first.
-    pictures: Vec<(u32, u32)>,
+    /// Original and compressed timestamp of each frame, oldest first.
+    frames: Vec<(u32, u32)>,
 }
 
 impl Plan {
-    /// Plans the replay of `packets` (sequence, timestamp), in order. None: too many pictures, or no packet.
+    /// Plans the replay of `packets`, given in order as (sequence number, timestamp). `None` if there is no packet or
+    /// too many frames.
     pub fn squeeze(packets: impl Iterator<Item = (u64, u32)>, step: u32) -> Option<Plan> {
         let mut plan = Plan {
-            until: 0,
+            last_sequence: 0,
             step,
-            pictures: Vec::new(),
+            frames: Vec::new(),
         };
         for (sequence, timestamp) in packets {
-            plan.until = sequence;
-            if plan.pictures.last().is_none_or(|(last, _)| *last != timestamp) {
-                plan.pictures.push((timestamp, timestamp));
+            plan.last_sequence = sequence;
+            if plan.frames.last().is_none_or(|(last, _)| *last != timestamp) {
+                plan.frames.push((timestamp, timestamp));
             }
-            if plan.pictures.len() > PICTURES_MAX {
+            if plan.frames.len() > FRAMES_MAX {
                 return None;
             }
         }
-        let (last, _) = *plan.pictures.last()?;
-        let count = plan.pictures.len() as u32;
-        for (index, (timestamp, squeezed)) in plan.pictures.iter_mut().enumerate() {
-            let tight = last.wrapping_sub((count - 1 - index as u32) * step);
-            // Pictures that lie closer than a step keep their own time.
-            *squeezed = if (tight.wrapping_sub(*timestamp) as i32) > 0 {
-                tight
+        let (last, _) = *plan.frames.last()?;
+        let count = plan.frames.len() as u32;
+        for (index, (timestamp, compressed)) in plan.frames.iter_mut().enumerate() {
+            let packed = last.wrapping_sub((count - 1 - index as u32) * step);
+            // Frames that are already closer than one step keep their timestamps.
+            *compressed = if (packed.wrapping_sub(*timestamp) as i32) > 0 {
+                packed
             } else {
                 *timestamp
             };
@@ -171,21 +173,21 @@ impl Plan {
         Some(plan)
     }
 
-    /// The packet belongs to the replayed group.
+    /// Whether the packet belongs to the replayed GOP.
     pub fn covers(&self, sequence: u64) -> bool {
-        sequence <= self.until
+        sequence <= self.last_sequence
     }
 
-    /// The squeezed form of a true timestamp. A picture that the plan doesn't know (all its packets were late) lies
-    /// just after the one before it.
+    /// Returns the compressed timestamp. A frame that is not in the plan, because all its packets arrived late, goes
+    /// just after its predecessor.
     pub fn timestamp(&self, timestamp: u32) -> u32 {
         let later = |pair: &&(u32, u32)| (timestamp.wrapping_sub(pair.0) as i32) >= 0;
-        match self.pictures.iter().rev().find(later) {
-            Some((known, squeezed)) => squeezed.wrapping_add(timestamp.wrapping_sub(*known).min(self.step / 2)),
+        match self.frames.iter().rev().find(later) {
+            Some((known, compressed)) => compressed.wrapping_add(timestamp.wrapping_sub(*known).min(self.step / 2)),
             None => self
-                .pictures
+                .frames
                 .first()
-                .map_or(timestamp, |(_, squeezed)| squeezed.wrapping_sub(1)),
+                .map_or(timestamp, |(_, compressed)| compressed.wrapping_sub(1)),
         }
     }
 }
@@ -196,14 +198,14 @@ mod tests {
     use super::*;
     use crate::subscriber::rtp_munger::Offsets;
 
-    fn group(first: u32) -> impl Iterator<Item = (u64, u32)> {
+    fn gop(first: u32) -> impl Iterator<Item = (u64, u32)> {
         (0..8u64).map(move |n| (100 + n, first.wrapping_add(n as u32 / 2 * 3_000)))
     }
 
     #[test]
-    fn a_replay_ends_at_the_true_time() {
+    fn a_replay_ends_at_the_original_timestamp() {
         for first in [0u32, u32::MAX - 4_000] {
-            let plan = Plan::squeeze(group(first), 90).unwrap();
+            let plan = Plan::squeeze(gop(first), 90).unwrap();
             let got: Vec<u32> = (0..4u32)
                 .map(|n| plan.timestamp(first.wrapping_add(n * 3_000)).wrapping_sub(first))
                 .collect();
@@ -213,38 +215,38 @@ mod tests {
     }
 
     #[test]
-    fn live_goes_on_from_the_replay_with_its_own_time() {
-        let mut leg = Offsets::starting_at(7);
-        let plan = Plan::squeeze(group(0), 90);
-        leg.splice(100, 0, 0, plan);
-        assert_eq!(leg.place(100, 0), Some((7, 8_730)));
-        assert_eq!(leg.place(107, 9_000), Some((14, 9_000)));
-        assert_eq!(leg.place(108, 12_000), Some((15, 12_000)));
-        // Asked for again: as the first time.
-        assert_eq!(leg.place(102, 3_000), Some((9, 8_820)));
+    fn live_packets_follow_the_replay_unchanged() {
+        let mut munger = Offsets::starting_at(7);
+        let plan = Plan::squeeze(gop(0), 90);
+        munger.splice(100, 0, 0, plan);
+        assert_eq!(munger.place(100, 0), Some((7, 8_730)));
+        assert_eq!(munger.place(107, 9_000), Some((14, 9_000)));
+        assert_eq!(munger.place(108, 12_000), Some((15, 12_000)));
+        // A retransmission gets the same values as the original.
+        assert_eq!(munger.place(102, 3_000), Some((9, 8_820)));
     }
 
     #[test]
-    fn an_unknown_picture_lies_between_its_neighbours() {
+    fn an_unplanned_frame_falls_between_its_neighbours() {
         let plan = Plan::squeeze([(1, 0), (5, 9_000)].into_iter(), 90).unwrap();
         let middle = plan.timestamp(3_000);
         assert!(plan.timestamp(0) < middle && middle < plan.timestamp(9_000));
     }
 
     #[test]
-    fn only_a_fresh_group_that_is_still_held_is_replayed() {
-        let mut group = Group::default();
-        assert_eq!(group.replay_from(0, 2_000, 0), None);
-        group.keyframe(50, 5, 1_000);
-        group.keyframe(40, 4, 1_001);
-        assert_eq!(group.replay_from(3_000, 2_000, 50), Some(50));
-        assert_eq!(group.replay_from(3_001, 2_000, 50), None);
-        assert_eq!(group.replay_from(1_000, 2_000, 51), None);
+    fn replays_only_a_recent_gop_that_is_still_cached() {
+        let mut gop = Group::default();
+        assert_eq!(gop.replay_from(0, 2_000, 0), None);
+        gop.keyframe(50, 5, 1_000);
+        gop.keyframe(40, 4, 1_001);
+        assert_eq!(gop.replay_from(3_000, 2_000, 50), Some(50));
+        assert_eq!(gop.replay_from(3_001, 2_000, 50), None);
+        assert_eq!(gop.replay_from(1_000, 2_000, 51), None);
     }
 
     #[test]
-    fn a_picture_that_says_it_twice_starts_with_its_first_packet() {
-        // In order, and with the first packet late; live, and in a parent's burst.
+    fn a_keyframe_flagged_twice_starts_at_its_first_packet() {
+        // In order and reordered, both live and within a parent's burst.
         for order in [[50, 52], [52, 50]] {
             let (mut live, mut relayed) = (Group::default(), Group::default());
             live.keyframe(40, 4, 900);
@@ -260,52 +262,56 @@ mod tests {
     }
 
     #[test]
-    fn a_parents_group_counts_once_it_is_whole_and_is_as_old_as_at_the_parent() {
-        let mut group = Group::default();
-        group.ask();
-        group.comes(Some((12, 700)));
-        group.keyframe(10, 1, 1_000);
+    fn a_relayed_gop_is_usable_once_complete_and_keeps_its_age() {
+        let mut gop = Group::default();
+        gop.ask();
+        gop.comes(Some((12, 700)));
+        gop.keyframe(10, 1, 1_000);
         for number in [10, 11] {
-            group.packet(number);
-            assert_eq!((group.start(), group.is_coming()), (None, true), "at {number}");
-            assert_eq!(group.replay_from(1_000, 2_000, 10), Some(10), "a newcomer waits for it");
+            gop.packet(number);
+            assert_eq!((gop.start(), gop.is_coming()), (None, true), "at {number}");
+            assert_eq!(
+                gop.replay_from(1_000, 2_000, 10),
+                Some(10),
+                "a new subscriber waits for the burst"
+            );
         }
-        group.packet(12);
+        gop.packet(12);
         assert_eq!(
-            (group.start(), group.since(), group.is_coming()),
+            (gop.start(), gop.since(), gop.is_coming()),
             (Some(10), Some(700), false)
         );
     }
 
     #[test]
-    fn a_burst_whose_end_is_lost_ends_with_what_comes_after_it() {
-        let mut group = Group::default();
-        group.ask();
-        group.comes(Some((12, 700)));
-        group.keyframe(10, 1, 1_000);
-        group.keyframe(13, 2, 1_010);
-        group.packet(13);
-        assert_eq!((group.start(), group.since()), (Some(13), Some(1_010)));
+    fn a_later_packet_ends_a_burst_whose_tail_was_lost() {
+        let mut gop = Group::default();
+        gop.ask();
+        gop.comes(Some((12, 700)));
+        gop.keyframe(10, 1, 1_000);
+        gop.keyframe(13, 2, 1_010);
+        gop.packet(13);
+        assert_eq!((gop.start(), gop.since()), (Some(13), Some(1_010)));
     }
 
     #[test]
-    fn a_lost_word_of_the_parent_holds_nothing_up() {
-        let mut group = Group::default();
-        group.ask();
-        group.keyframe(10, 1, 1_000);
-        group.packet(10);
-        assert_eq!((group.start(), group.is_coming()), (Some(10), false));
-        // It comes after all, or a parent has no group.
-        group.comes(Some((12, 700)));
-        assert!(!group.is_coming());
-        group.ask();
-        group.comes(None);
-        assert!(!group.is_coming());
+    fn a_lost_parent_response_does_not_block_the_track() {
+        let mut gop = Group::default();
+        gop.ask();
+        gop.keyframe(10, 1, 1_000);
+        gop.packet(10);
+        assert_eq!((gop.start(), gop.is_coming()), (Some(10), false));
+        // A late response is ignored, and a parent without a GOP ends the wait.
+        gop.comes(Some((12, 700)));
+        assert!(!gop.is_coming());
+        gop.ask();
+        gop.comes(None);
+        assert!(!gop.is_coming());
     }
 
     #[test]
-    fn a_group_without_end_is_not_replayed() {
-        let long = (0..=PICTURES_MAX as u64).map(|n| (n, n as u32 * 3_000));
+    fn an_oversized_or_empty_gop_is_not_replayed() {
+        let long = (0..=FRAMES_MAX as u64).map(|n| (n, n as u32 * 3_000));
         assert!(Plan::squeeze(long, 90).is_none());
         assert!(Plan::squeeze(core::iter::empty(), 90).is_none());
     }

@@ -1,46 +1,50 @@
-//! Keyframe asks, merged: however many viewers ask, the source hears one ask per gap, until a keyframe comes.
+//! Coalesces keyframe requests (PLI, FIR). However many subscribers ask, the source receives at most one request per
+//! interval, repeated until a keyframe arrives.
 
-/// The gate of one track, in ms.
+/// Keyframe request throttle for one track. Times are in ms.
 #[derive(Clone, Debug)]
 pub struct KeyframeGate {
-    gap: u64,
-    sent: Option<u64>,
-    wanted: bool,
+    interval_ms: u64,
+    last_sent: Option<u64>,
+    pending: bool,
 }
 
 impl KeyframeGate {
-    /// At most one ask in `gap` ms.
-    pub fn new(gap: u64) -> KeyframeGate {
+    /// Allows at most one request every `interval_ms`.
+    pub fn new(interval_ms: u64) -> KeyframeGate {
         KeyframeGate {
-            gap,
-            sent: None,
-            wanted: false,
+            interval_ms,
+            last_sent: None,
+            pending: false,
         }
     }
 
-    /// Somebody needs a keyframe. True: ask for one now; else the ask is remembered (`due`).
+    /// Records that a keyframe is needed. Returns true if a request should be sent now. Otherwise it stays pending for
+    /// [`Self::due`].
     pub fn ask(&mut self, now: u64) -> bool {
-        self.wanted = true;
+        self.pending = true;
         self.due(now)
     }
 
-    /// True: an ask is wanted and the gap is over; it counts as sent. Repeats each gap until a keyframe comes.
+    /// Returns true if a request is pending and the interval has elapsed, and records it as sent.
     pub fn due(&mut self, now: u64) -> bool {
-        let free = self.sent.is_none_or(|sent| now >= sent + self.gap);
-        if self.wanted && free {
-            self.sent = Some(now);
+        let elapsed = self
+            .last_sent
+            .is_none_or(|last_sent| now >= last_sent + self.interval_ms);
+        if self.pending && elapsed {
+            self.last_sent = Some(now);
         }
-        self.wanted && free
+        self.pending && elapsed
     }
 
-    /// A keyframe came: who asked is served.
+    /// Clears the pending request, because a keyframe arrived.
     pub fn arrived(&mut self) {
-        self.wanted = false;
+        self.pending = false;
     }
 
-    /// Whoever asked hasn't been served yet.
+    /// Whether a request is pending.
     pub fn is_wanted(&self) -> bool {
-        self.wanted
+        self.pending
     }
 }
 
@@ -49,27 +53,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_thousand_viewers_are_one_ask_a_second() {
-        let mut gate = KeyframeGate::new(1_000);
-        let asks = (0..1_000u64).filter(|n| gate.ask(5_000 + n)).count();
-        assert_eq!(asks, 1);
+    fn coalesces_a_thousand_requests_into_one() {
+        let mut throttle = KeyframeGate::new(1_000);
+        let requests = (0..1_000u64).filter(|n| throttle.ask(5_000 + n)).count();
+        assert_eq!(requests, 1);
     }
 
     #[test]
-    fn an_ask_is_repeated_until_a_keyframe_comes() {
-        let mut gate = KeyframeGate::new(1_000);
-        assert!(gate.ask(0));
-        assert!(!gate.due(999) && gate.due(1_000) && !gate.due(1_001));
-        gate.arrived();
-        assert!(!gate.due(5_000));
+    fn repeats_the_request_until_a_keyframe_arrives() {
+        let mut throttle = KeyframeGate::new(1_000);
+        assert!(throttle.ask(0));
+        assert!(!throttle.due(999) && throttle.due(1_000) && !throttle.due(1_001));
+        throttle.arrived();
+        assert!(!throttle.due(5_000));
     }
 
     #[test]
-    fn an_ask_within_the_gap_waits_for_its_end() {
-        let mut gate = KeyframeGate::new(1_000);
-        gate.ask(0);
-        gate.arrived();
-        assert!(!gate.ask(400) && gate.is_wanted());
-        assert!(gate.due(1_000));
+    fn defers_a_request_made_within_the_interval() {
+        let mut throttle = KeyframeGate::new(1_000);
+        throttle.ask(0);
+        throttle.arrived();
+        assert!(!throttle.ask(400) && throttle.is_wanted());
+        assert!(throttle.due(1_000));
     }
 }

@@ -1,11 +1,11 @@
-//! The shared ring of one track: every packet once per node, whoever asks for it.
+//! The packet cache of one track: a ring buffer that holds each packet once per node.
 //!
-//! One writer (the leg that takes the track in), many readers that follow a cursor: lanes, trunks, retransmissions.
-//! `P` is the caller's cheap handle on a packet (`Bytes` in `sfu`); the ring never copies one.
+//! The track's ingest is the only writer. Send workers, trunks and retransmissions read by sequence number. `P` is a
+//! cheaply cloned packet handle (`Bytes` in `sfu`), so the cache never copies packet data.
 
 use alloc::vec::Vec;
 
-/// Packets by extended sequence number, the newest `capacity` of them.
+/// The most recent packets of a track, indexed by extended sequence number.
 #[derive(Debug)]
 pub struct Ring<P> {
     slots: Vec<Option<(u64, P)>>,
@@ -13,19 +13,19 @@ pub struct Ring<P> {
     oldest: u64,
 }
 
-/// What became of an insert.
+/// Outcome of [`Ring::insert`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Inserted {
-    /// It is kept.
+    /// The packet was stored.
     Kept,
-    /// It was there already (a retransmission that came twice).
-    Twice,
-    /// It is older than the ring reaches.
+    /// The packet was already cached, for example because it was retransmitted twice.
+    Duplicate,
+    /// The packet is older than the cache's window.
     TooOld,
 }
 
 impl<P: Clone> Ring<P> {
-    /// A ring of at least `capacity` packets (rounded up to a power of two, at least 16).
+    /// Creates a cache. `capacity` is clamped to 16..=2^20 and rounded up to a power of two.
     pub fn new(capacity: usize) -> Ring<P> {
         let mut slots = Vec::new();
         slots.resize_with(capacity.clamp(16, 1 << 20).next_power_of_two(), || None);
@@ -40,45 +40,48 @@ impl<P: Clone> Ring<P> {
         (sequence & (self.slots.len() as u64 - 1)) as usize
     }
 
-    /// Keeps a packet.
+    /// Stores a packet, evicting the one `capacity` before it.
     pub fn insert(&mut self, sequence: u64, packet: P) -> Inserted {
-        let reach = self.slots.len() as u64;
+        let capacity = self.slots.len() as u64;
         match self.newest {
             None => self.oldest = sequence,
-            Some(newest) if newest >= sequence + reach => return Inserted::TooOld,
+            Some(newest) if newest >= sequence + capacity => return Inserted::TooOld,
             Some(_) => {}
         }
         let index = self.index(sequence);
-        if self.slots[index].as_ref().is_some_and(|(held, _)| *held == sequence) {
-            return Inserted::Twice;
+        if self.slots[index]
+            .as_ref()
+            .is_some_and(|(cached, _)| *cached == sequence)
+        {
+            return Inserted::Duplicate;
         }
         self.slots[index] = Some((sequence, packet));
         let newest = self.newest.map_or(sequence, |n| n.max(sequence));
         self.newest = Some(newest);
-        self.oldest = self.oldest.min(sequence).max((newest + 1).saturating_sub(reach));
+        self.oldest = self.oldest.min(sequence).max((newest + 1).saturating_sub(capacity));
         Inserted::Kept
     }
 
-    /// Forgets all: another beginning.
+    /// Removes all packets, so that numbering can restart.
     pub fn clear(&mut self) {
         self.slots.fill_with(|| None);
         (self.newest, self.oldest) = (None, 0);
     }
 
-    /// The packet of that number, if it is still (or already) here.
+    /// The packet with this sequence number, if cached.
     pub fn get(&self, sequence: u64) -> Option<&P> {
         match &self.slots[self.index(sequence)] {
-            Some((held, packet)) if *held == sequence => Some(packet),
+            Some((cached, packet)) if *cached == sequence => Some(packet),
             _ => None,
         }
     }
 
-    /// The newest number seen.
+    /// The highest sequence number seen.
     pub fn newest(&self) -> Option<u64> {
         self.newest
     }
 
-    /// The oldest number that may still be here.
+    /// The lowest sequence number that may still be cached.
     pub fn oldest(&self) -> u64 {
         self.oldest
     }
@@ -89,45 +92,45 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keeps_the_newest_and_tells_twice_from_too_old() {
-        let mut ring = Ring::new(16);
+    fn keeps_the_newest_and_rejects_duplicate_and_old_packets() {
+        let mut cache = Ring::new(16);
         for n in 100..120u64 {
-            assert_eq!(ring.insert(n, n), Inserted::Kept);
+            assert_eq!(cache.insert(n, n), Inserted::Kept);
         }
-        assert_eq!((ring.newest(), ring.oldest()), (Some(119), 104));
+        assert_eq!((cache.newest(), cache.oldest()), (Some(119), 104));
         assert_eq!(
-            (ring.get(119), ring.get(104), ring.get(103)),
+            (cache.get(119), cache.get(104), cache.get(103)),
             (Some(&119), Some(&104), None)
         );
-        assert_eq!(ring.insert(119, 0), Inserted::Twice);
-        assert_eq!(ring.insert(103, 0), Inserted::TooOld);
+        assert_eq!(cache.insert(119, 0), Inserted::Duplicate);
+        assert_eq!(cache.insert(103, 0), Inserted::TooOld);
     }
 
     #[test]
-    fn what_was_cleared_may_come_again() {
-        let mut ring = Ring::new(16);
-        ring.insert(10, 'a');
-        ring.clear();
-        assert_eq!((ring.newest(), ring.get(10)), (None, None));
-        assert_eq!(ring.insert(10, 'b'), Inserted::Kept);
-        assert_eq!((ring.newest(), ring.oldest()), (Some(10), 10));
+    fn accepts_a_sequence_number_again_after_clear() {
+        let mut cache = Ring::new(16);
+        cache.insert(10, 'a');
+        cache.clear();
+        assert_eq!((cache.newest(), cache.get(10)), (None, None));
+        assert_eq!(cache.insert(10, 'b'), Inserted::Kept);
+        assert_eq!((cache.newest(), cache.oldest()), (Some(10), 10));
     }
 
     #[test]
-    fn a_gap_is_no_packet_until_it_is_filled() {
-        let mut ring = Ring::new(16);
-        ring.insert(10, 'a');
-        ring.insert(12, 'c');
-        assert_eq!(ring.get(11), None);
-        assert_eq!(ring.insert(11, 'b'), Inserted::Kept);
-        assert_eq!((ring.get(11), ring.newest()), (Some(&'b'), Some(12)));
+    fn a_late_packet_fills_its_gap() {
+        let mut cache = Ring::new(16);
+        cache.insert(10, 'a');
+        cache.insert(12, 'c');
+        assert_eq!(cache.get(11), None);
+        assert_eq!(cache.insert(11, 'b'), Inserted::Kept);
+        assert_eq!((cache.get(11), cache.newest()), (Some(&'b'), Some(12)));
     }
 
     #[test]
     fn a_packet_before_the_first_is_kept() {
-        let mut ring = Ring::new(16);
-        ring.insert(10, 'b');
-        ring.insert(9, 'a');
-        assert_eq!((ring.oldest(), ring.get(9)), (9, Some(&'a')));
+        let mut cache = Ring::new(16);
+        cache.insert(10, 'b');
+        cache.insert(9, 'a');
+        assert_eq!((cache.oldest(), cache.get(9)), (9, Some(&'a')));
     }
 }

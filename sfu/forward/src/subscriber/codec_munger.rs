@@ -1,120 +1,124 @@
-//! Picture numbers inside VP8 and VP9 payloads, unbroken on a leg whose source changes.
+//! Rewrites the PictureID and TL0PICIDX of VP8 and VP9 payload descriptors, so that they stay continuous across source
+//! switches.
 //!
-//! Beside RTP's own numbers these codecs' payloads count pictures (15 or 7 bits), and pictures of the lowest temporal layer (8 bits). A
-//! receiver finds out by them what it misses. Each layer of a seller counts for itself, so a leg that changes its source adds a
-//! constant to both, as `offsets` does for sequence numbers. The bytes are changed in place: a packet keeps its length.
+//! PictureID (7 or 15 bits) counts frames, and TL0PICIDX (8 bits) counts frames of the base temporal layer. Receivers
+//! use both to detect missing frames. Each simulcast layer counts independently, so a switch adds a constant offset to
+//! both, as [`super::rtp_munger`] does for sequence numbers. The payload is edited in place and keeps its length.
 
 use crate::Codec;
 
-/// Where a payload has its numbers.
+/// Byte positions of the two fields in a payload descriptor.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-struct Places {
-    /// Of the picture's number, and whether it has 15 bits.
-    picture: Option<(usize, bool)>,
-    base: Option<usize>,
+struct FieldPositions {
+    /// Position of the PictureID, and whether it has 15 bits.
+    picture_id: Option<(usize, bool)>,
+    tl0_index: Option<usize>,
 }
 
-fn places(codec: Codec, payload: &[u8]) -> Option<Places> {
+fn locate_fields(codec: Codec, payload: &[u8]) -> Option<FieldPositions> {
     let first = *payload.first()?;
-    // Each codec: which bit of which byte says that there is a picture number, and a base number.
-    let (mut at, numbered, based) = match codec {
+    // Where the optional fields start, and which flags announce a PictureID and a TL0PICIDX.
+    let (mut at, has_picture_id, has_tl0_index) = match codec {
         Codec::Vp8 if first & 0x80 != 0 => {
             let extended = *payload.get(1)?;
             (2, extended & 0x80 != 0, extended & 0x40 != 0)
         }
-        // Layer indices come with a base number unless references are listed (F).
+        // Layer indices (L) include a TL0PICIDX except in flexible mode (F).
         Codec::Vp9 => (1, first & 0x80 != 0, first & 0x30 == 0x20),
-        _ => return Some(Places::default()),
+        _ => return Some(FieldPositions::default()),
     };
-    let mut places = Places::default();
-    if numbered {
+    let mut positions = FieldPositions::default();
+    if has_picture_id {
         let long = *payload.get(at)? & 0x80 != 0;
-        places.picture = Some((at, long));
+        positions.picture_id = Some((at, long));
         at += if long { 2 } else { 1 };
     }
-    if based {
-        // VP9 has the layers' byte before it.
-        places.base = Some(at + usize::from(codec == Codec::Vp9));
+    if has_tl0_index {
+        // In VP9 the layer indices byte comes first.
+        positions.tl0_index = Some(at + usize::from(codec == Codec::Vp9));
     }
-    let end = places.base.unwrap_or(at.saturating_sub(1));
-    (end < payload.len()).then_some(places)
+    let end = positions.tl0_index.unwrap_or(at.saturating_sub(1));
+    (end < payload.len()).then_some(positions)
 }
 
-fn read(payload: &[u8], places: Places) -> (Option<u16>, Option<u8>) {
+fn read_fields(payload: &[u8], positions: FieldPositions) -> (Option<u16>, Option<u8>) {
     let byte = |at: usize| payload.get(at).copied().unwrap_or(0);
-    let picture = places.picture.map(|(at, long)| match long {
+    let picture_id = positions.picture_id.map(|(at, long)| match long {
         true => u16::from_be_bytes([byte(at), byte(at + 1)]) & 0x7fff,
         false => u16::from(byte(at) & 0x7f),
     });
-    (picture, places.base.map(byte))
+    (picture_id, positions.tl0_index.map(byte))
 }
 
-/// What a source's numbers are moved by.
+/// The offsets added to a source's PictureID and TL0PICIDX.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Shift {
-    picture: u16,
-    base: u8,
+    picture_id: u16,
+    tl0_index: u8,
 }
 
 impl Shift {
-    /// Moves a payload's numbers.
+    /// Adds the offsets to the payload's descriptor in place.
     pub fn apply(self, codec: Codec, payload: &mut [u8]) {
         if self == Shift::default() {
             return;
         }
-        let Some(places) = places(codec, payload) else { return };
-        let (picture, base) = read(payload, places);
-        if let (Some((at, long)), Some(picture)) = (places.picture, picture) {
-            let moved = picture.wrapping_add(self.picture);
+        let Some(positions) = locate_fields(codec, payload) else {
+            return;
+        };
+        let (picture_id, tl0_index) = read_fields(payload, positions);
+        if let (Some((at, long)), Some(picture_id)) = (positions.picture_id, picture_id) {
+            let shifted = picture_id.wrapping_add(self.picture_id);
             if long {
-                let [high, low] = (moved | 0x8000).to_be_bytes();
+                let [high, low] = (shifted | 0x8000).to_be_bytes();
                 (payload[at], payload[at + 1]) = (high, low);
             } else {
-                payload[at] = moved as u8 & 0x7f;
+                payload[at] = shifted as u8 & 0x7f;
             }
         }
-        if let (Some(at), Some(base)) = (places.base, base) {
-            payload[at] = base.wrapping_add(self.base);
+        if let (Some(at), Some(tl0_index)) = (positions.tl0_index, tl0_index) {
+            payload[at] = tl0_index.wrapping_add(self.tl0_index);
         }
     }
 }
 
-/// The numbers of one leg.
+/// PictureID and TL0PICIDX rewriter for one subscriber and track.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pictures {
     shift: Shift,
-    /// The newest that went out.
-    picture: Option<u16>,
-    base: Option<u8>,
+    /// The newest values sent.
+    picture_id: Option<u16>,
+    tl0_index: Option<u8>,
 }
 
 impl Pictures {
-    /// Another source, whose first packet has this payload: its picture follows the newest.
+    /// Starts a new source with this first payload, choosing offsets that continue from the newest values sent.
     pub fn splice(&mut self, codec: Codec, payload: &[u8]) {
-        let (picture, base) = places(codec, payload).map_or((None, None), |places| read(payload, places));
-        if let (Some(newest), Some(first)) = (self.picture, picture) {
-            self.shift.picture = newest.wrapping_add(1).wrapping_sub(first) & 0x7fff;
+        let (picture_id, tl0_index) =
+            locate_fields(codec, payload).map_or((None, None), |positions| read_fields(payload, positions));
+        if let (Some(newest), Some(first)) = (self.picture_id, picture_id) {
+            self.shift.picture_id = newest.wrapping_add(1).wrapping_sub(first) & 0x7fff;
         }
-        if let (Some(newest), Some(first)) = (self.base, base) {
-            self.shift.base = newest.wrapping_add(1).wrapping_sub(first);
+        if let (Some(newest), Some(first)) = (self.tl0_index, tl0_index) {
+            self.shift.tl0_index = newest.wrapping_add(1).wrapping_sub(first);
         }
     }
 
-    /// A packet of the source goes out; gives what its numbers are to be moved by.
+    /// Records an outgoing payload and returns the offsets to apply to it.
     pub fn place(&mut self, codec: Codec, payload: &[u8]) -> Shift {
-        let Some(places) = places(codec, payload) else {
+        let Some(positions) = locate_fields(codec, payload) else {
             return self.shift;
         };
-        let (picture, base) = read(payload, places);
-        if let Some(picture) = picture {
-            let moved = picture.wrapping_add(self.shift.picture) & 0x7fff;
-            let ahead = |newest: u16| (moved.wrapping_sub(newest) & 0x7fff) < 0x4000;
-            self.picture = Some(self.picture.filter(|newest| !ahead(*newest)).unwrap_or(moved));
+        let (picture_id, tl0_index) = read_fields(payload, positions);
+        if let Some(picture_id) = picture_id {
+            let shifted = picture_id.wrapping_add(self.shift.picture_id) & 0x7fff;
+            let ahead = |newest: u16| (shifted.wrapping_sub(newest) & 0x7fff) < 0x4000;
+            self.picture_id = Some(self.picture_id.filter(|newest| !ahead(*newest)).unwrap_or(shifted));
         }
-        if let Some(base) = base {
-            let moved = base.wrapping_add(self.shift.base);
-            let ahead = |newest: u8| moved.wrapping_sub(newest) < 0x80;
-            self.base = Some(self.base.filter(|newest| !ahead(*newest)).unwrap_or(moved));
+        if let Some(tl0_index) = tl0_index {
+            let shifted = tl0_index.wrapping_add(self.shift.tl0_index);
+            let ahead = |newest: u8| shifted.wrapping_sub(newest) < 0x80;
+            self.tl0_index = Some(self.tl0_index.filter(|newest| !ahead(*newest)).unwrap_or(shifted));
         }
         self.shift
     }
@@ -128,59 +132,59 @@ mod tests {
     use alloc::vec::Vec;
     use proptest::prelude::*;
 
-    /// VP8 with a long picture number and a base number.
-    fn vp8(picture: u16, base: u8) -> Vec<u8> {
-        let [high, low] = (picture | 0x8000).to_be_bytes();
-        vec![0x90, 0xe0, high, low, base, 0x20, 7]
+    /// A VP8 payload with a 15-bit PictureID and a TL0PICIDX.
+    fn vp8(picture_id: u16, tl0_index: u8) -> Vec<u8> {
+        let [high, low] = (picture_id | 0x8000).to_be_bytes();
+        vec![0x90, 0xe0, high, low, tl0_index, 0x20, 7]
     }
 
     #[track_caller]
     fn check(codec: Codec, payload: &[u8], expect: (Option<u16>, Option<u8>)) {
         assert_eq!(
-            places(codec, payload).map(|p| read(payload, p)),
+            locate_fields(codec, payload).map(|p| read_fields(payload, p)),
             Some(expect),
             "{payload:02x?}"
         );
     }
 
     #[test]
-    fn numbers_are_found() {
+    fn finds_picture_id_and_tl0_index() {
         check(Codec::Vp8, &vp8(300, 9), (Some(300), Some(9)));
         check(Codec::Vp8, &[0x90, 0x80, 0x11, 7], (Some(0x11), None));
         check(Codec::Vp8, &[0x10, 7], (None, None));
-        // VP9: picture, layers, base; then with references listed, and without layers.
+        // VP9 in non-flexible mode, in flexible mode, and without layer indices.
         check(Codec::Vp9, &[0xa8, 0x81, 0x02, 0x00, 0x05, 7], (Some(0x102), Some(5)));
         check(Codec::Vp9, &[0xb8, 0x02, 0x00, 0x05, 7], (Some(2), None));
         check(Codec::Vp9, &[0x88, 0x02, 7], (Some(2), None));
         check(Codec::H264, &[0x65, 1], (None, None));
-        for cut in [
+        for truncated in [
             &[][..],
             &[0x90],
             &[0x90, 0xe0],
             &[0x90, 0xe0, 0x81],
             &[0x90, 0xe0, 0x81, 0x01],
         ] {
-            assert_eq!(places(Codec::Vp8, cut), None, "{cut:02x?}");
+            assert_eq!(locate_fields(Codec::Vp8, truncated), None, "{truncated:02x?}");
         }
     }
 
-    /// Sends sources of (first picture, first base, pictures) one after another; gives what a receiver reads.
+    /// Sends sources given as (first PictureID, first TL0PICIDX, frames) in turn. Returns the values a receiver sees.
     fn send(sources: &[(u16, u8, u16)]) -> Vec<(u16, u8)> {
-        let (mut leg, mut out) = (Pictures::default(), Vec::new());
-        for (first, base, count) in sources {
-            leg.splice(Codec::Vp8, &vp8(*first, *base));
+        let (mut munger, mut out) = (Pictures::default(), Vec::new());
+        for (first, tl0_index, count) in sources {
+            munger.splice(Codec::Vp8, &vp8(*first, *tl0_index));
             for n in 0..*count {
-                let mut payload = vp8(first.wrapping_add(n), base.wrapping_add(n as u8));
-                leg.place(Codec::Vp8, &payload).apply(Codec::Vp8, &mut payload);
-                let (picture, base) = read(&payload, places(Codec::Vp8, &payload).unwrap());
-                out.push((picture.unwrap(), base.unwrap()));
+                let mut payload = vp8(first.wrapping_add(n), tl0_index.wrapping_add(n as u8));
+                munger.place(Codec::Vp8, &payload).apply(Codec::Vp8, &mut payload);
+                let (picture_id, tl0_index) = read_fields(&payload, locate_fields(Codec::Vp8, &payload).unwrap());
+                out.push((picture_id.unwrap(), tl0_index.unwrap()));
             }
         }
         out
     }
 
     #[test]
-    fn another_sources_pictures_follow() {
+    fn a_new_source_continues_the_numbering() {
         assert_eq!(
             send(&[(32_766, 254, 3), (5, 5, 2), (9_000, 0, 1)]),
             [(32_766, 254), (32_767, 255), (0, 0), (1, 1), (2, 2), (3, 3)]
@@ -188,29 +192,29 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_again_has_its_first_number() {
-        let mut leg = Pictures::default();
-        leg.splice(Codec::Vp8, &vp8(10, 1));
-        leg.place(Codec::Vp8, &vp8(12, 3));
-        leg.splice(Codec::Vp8, &vp8(100, 50));
-        let first = leg.place(Codec::Vp8, &vp8(100, 50));
-        leg.place(Codec::Vp8, &vp8(101, 51));
-        assert_eq!(leg.place(Codec::Vp8, &vp8(100, 50)), first);
+    fn a_retransmission_keeps_its_offsets() {
+        let mut munger = Pictures::default();
+        munger.splice(Codec::Vp8, &vp8(10, 1));
+        munger.place(Codec::Vp8, &vp8(12, 3));
+        munger.splice(Codec::Vp8, &vp8(100, 50));
+        let first = munger.place(Codec::Vp8, &vp8(100, 50));
+        munger.place(Codec::Vp8, &vp8(101, 51));
+        assert_eq!(munger.place(Codec::Vp8, &vp8(100, 50)), first);
     }
 
     proptest! {
         #[test]
-        fn any_payload_is_taken_and_keeps_its_length(payload in proptest::collection::vec(any::<u8>(), 0..12), picture in 0u16..0x8000, base: u8) {
+        fn rewriting_never_panics_or_changes_the_keyframe_flag(payload in proptest::collection::vec(any::<u8>(), 0..12), picture_id in 0u16..0x8000, tl0_index: u8) {
             for codec in Codec::ALL {
-                let (mut moved, shift) = (payload.clone(), Shift { picture, base });
-                shift.apply(codec, &mut moved);
+                let (mut shifted, shift) = (payload.clone(), Shift { picture_id, tl0_index });
+                shift.apply(codec, &mut shifted);
                 Pictures::default().place(codec, &payload);
-                prop_assert_eq!(codec.starts_keyframe(&moved), codec.starts_keyframe(&payload));
+                prop_assert_eq!(codec.starts_keyframe(&shifted), codec.starts_keyframe(&payload));
             }
         }
 
         #[test]
-        fn pictures_are_unbroken(sources in proptest::collection::vec((0u16..0x8000, any::<u8>(), 1u16..100), 1..5)) {
+        fn picture_ids_are_consecutive(sources in proptest::collection::vec((0u16..0x8000, any::<u8>(), 1u16..100), 1..5)) {
             for pair in send(&sources).windows(2) {
                 prop_assert_eq!(pair[1], (pair[0].0.wrapping_add(1) & 0x7fff, pair[0].1.wrapping_add(1)));
             }

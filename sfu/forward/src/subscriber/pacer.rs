@@ -1,55 +1,55 @@
-//! Pacing: what a viewer is given of the past leaves in portions.
+//! Token-bucket pacing of the GOP that is replayed to a new subscriber.
 //!
-//! A newcomer starts with the newest picture group, a second or two of pictures. All of it at once would be lost in the queue of a
-//! narrow line. So after a first burst, about what such a queue holds, the rest follows at a rate that any line for video carries for a
-//! moment; the present isn't held back.
+//! The GOP holds a second or two of video, which would overflow the queue of a slow link if sent at once. The pacer
+//! allows an initial burst of about one such queue, then a rate that any video-capable link sustains briefly. Live
+//! packets are never paced.
 //!
 //! ```text
-//!   packets   | 64 KiB at once | 2,500 bytes a millisecond ... |until  live, as it comes
+//!   | 64 KiB burst | 2,500 bytes per ms ... | live packets, unpaced
 //! ```
 
-/// Bytes that may leave at once.
-const BURST: u64 = 65_536;
-/// Bytes that may follow each millisecond: 20 Mbit/s.
-const PER_MS: u64 = 2_500;
+/// Bucket size.
+const BURST_BYTES: u64 = 65_536;
+/// Refill rate: 20 Mbit/s.
+const BYTES_PER_MS: u64 = 2_500;
 
-/// One leg's pace.
+/// Replay pacer for one subscriber and track.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pace {
-    /// The first number that isn't of the past.
-    until: u64,
-    credit: u64,
-    /// When the credit was looked at, ms.
-    at: Option<u64>,
+    /// First sequence number after the replay.
+    live_from: u64,
+    tokens: u64,
+    /// Time of the last refill (ms).
+    refilled_at: Option<u64>,
 }
 
 impl Pace {
-    /// A leg starts with what is here; `newest`: its last number.
+    /// Starts pacing a replay that ends with sequence number `newest`.
     pub fn begin(newest: u64) -> Pace {
         Pace {
-            until: newest + 1,
-            credit: BURST,
-            at: None,
+            live_from: newest + 1,
+            tokens: BURST_BYTES,
+            refilled_at: None,
         }
     }
 
-    /// Whether this number is of the past.
+    /// Whether this packet belongs to the replay.
     pub fn is_past(&self, sequence: u64) -> bool {
-        sequence < self.until
+        sequence < self.live_from
     }
 
-    /// Whether a packet of so many bytes may leave at `now`, ms. If so, it counts.
+    /// Whether the packet may be sent at `now` (ms). If so, its size is deducted from the bucket.
     pub fn lets(&mut self, sequence: u64, bytes: usize, now: u64) -> bool {
         if !self.is_past(sequence) {
             return true;
         }
-        let waited = now.saturating_sub(self.at.replace(now).unwrap_or(now));
-        self.credit = BURST.min(self.credit.saturating_add(waited.saturating_mul(PER_MS)));
-        let may = self.credit > 0;
-        if may {
-            self.credit = self.credit.saturating_sub(bytes as u64);
+        let elapsed = now.saturating_sub(self.refilled_at.replace(now).unwrap_or(now));
+        self.tokens = BURST_BYTES.min(self.tokens.saturating_add(elapsed.saturating_mul(BYTES_PER_MS)));
+        let allowed = self.tokens > 0;
+        if allowed {
+            self.tokens = self.tokens.saturating_sub(bytes as u64);
         }
-        may
+        allowed
     }
 }
 
@@ -57,34 +57,34 @@ impl Pace {
 mod tests {
     use super::*;
 
-    /// Packets of 1,000 bytes that leave when they are tried at these moments, from `next` on.
-    fn leave(pace: &mut Pace, next: &mut u64, now: u64) -> u64 {
+    /// Sends 1,000-byte packets from `next` until the pacer blocks. Returns how many were sent.
+    fn drain(pacer: &mut Pace, next: &mut u64, now: u64) -> u64 {
         let first = *next;
-        while *next < 400 && pace.lets(*next, 1_000, now) {
+        while *next < 400 && pacer.lets(*next, 1_000, now) {
             *next += 1;
         }
         *next - first
     }
 
     #[test]
-    fn the_past_leaves_in_portions_and_the_present_as_it_comes() {
-        let (mut pace, mut next) = (Pace::begin(199), 0);
-        assert_eq!(leave(&mut pace, &mut next, 50), 66, "what a queue holds");
-        assert_eq!(leave(&mut pace, &mut next, 50), 0);
-        assert_eq!(leave(&mut pace, &mut next, 60), 25);
-        // However long nobody came by, never more than a burst.
-        assert_eq!(leave(&mut pace, &mut next, 60_000), 66);
+    fn paces_the_replay_but_not_live_packets() {
+        let (mut pacer, mut next) = (Pace::begin(199), 0);
+        assert_eq!(drain(&mut pacer, &mut next, 50), 66, "the initial burst");
+        assert_eq!(drain(&mut pacer, &mut next, 50), 0);
+        assert_eq!(drain(&mut pacer, &mut next, 60), 25);
+        // An idle period never earns more than one burst.
+        assert_eq!(drain(&mut pacer, &mut next, 60_000), 66);
         assert_eq!(
-            leave(&mut pace, &mut next, 60_020),
+            drain(&mut pacer, &mut next, 60_020),
             243,
-            "the rest, and all that is live"
+            "the rest of the replay and all live packets"
         );
-        assert!(!pace.is_past(next));
+        assert!(!pacer.is_past(next));
     }
 
     #[test]
-    fn who_starts_with_nothing_waits_for_nothing() {
-        let mut pace = Pace::default();
-        assert!(!pace.is_past(0) && pace.lets(0, 1_000_000, 0) && pace.lets(1, 1_000_000, 0));
+    fn paces_nothing_without_a_replay() {
+        let mut pacer = Pace::default();
+        assert!(!pacer.is_past(0) && pacer.lets(0, 1_000_000, 0) && pacer.lets(1, 1_000_000, 0));
     }
 }

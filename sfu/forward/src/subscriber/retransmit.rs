@@ -1,36 +1,36 @@
-//! What a viewer asks for again: sent at once, but not while it may still be under way, and not for ever.
+//! Rate limiting of the retransmissions that a subscriber requests by NACK.
 //!
-//! A receiver repeats an ask each round trip or so until the packet comes. An answer that is sent again before the first could
-//! have arrived is waste on a link that is losing packets already.
+//! A receiver repeats its NACK about once per RTT until the packet arrives. Retransmitting while the previous copy is
+//! still in flight wastes capacity on a link that is already losing packets.
 //!
 //! ```text
-//!   ask 17 ---> sent        (first)
-//!   ask 17 ---> under way   (within a round trip of the first sending, two of the second, four of the third)
-//!   ask 17 ---> sent ...    (up to `TIMES_MAX`), then given up: the viewer asks for a keyframe
+//!   NACK 17 --> retransmit
+//!   NACK 17 --> in flight     (within 1 RTT of the first retransmission, 2 of the second, 4 of the third)
+//!   NACK 17 --> retransmit    (up to `RETRANSMITS_MAX` times; after that the subscriber has to request a keyframe)
 //! ```
 //!
-//! **Why each wait is twice the last.** Where a queue builds up in front of a narrow line, the round trip that we know is from before it. All
-//! sendings within a few of those would meet the same full queue, and the picture would stand until the next keyframe.
+//! The wait doubles because the measured RTT predates a queue that is building up at a bottleneck. Retransmissions
+//! spaced by that RTT would all hit the same full queue, and the video would freeze until the next keyframe.
 
 use alloc::vec::Vec;
 
-/// Packets that are remembered, a power of two: what a receiver has missing at once is fewer.
+/// Packets tracked at once. A power of two, above what a receiver is missing at any time.
 const SLOTS: usize = 256;
-/// Sendings of one packet beyond the first.
-pub const TIMES_MAX: u8 = 4;
-/// A round trip counts as at least this: a receiver's timer and ours aren't in step, ms.
-pub const RTT_MIN: u64 = 10;
-/// A round trip before one was measured, ms.
+/// Most retransmissions of one packet.
+pub const RETRANSMITS_MAX: u8 = 4;
+/// Lower bound on the RTT, since the receiver's NACK timer is not aligned with ours.
+pub const RTT_MIN_MS: u64 = 10;
+/// RTT (ms) to assume before the first measurement.
 pub const RTT_UNKNOWN: u64 = 50;
 
-/// What becomes of an ask.
+/// How to respond to a NACK for one packet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Answer {
-    /// The packet goes out again.
+    /// Retransmit it.
     Send,
-    /// It was sent less than a round trip ago.
+    /// Do nothing: the last retransmission may still be in flight.
     UnderWay,
-    /// It was sent often enough.
+    /// Do nothing: the retransmission limit is reached.
     GivenUp,
 }
 
@@ -38,67 +38,72 @@ pub enum Answer {
 struct Slot {
     number: u64,
     at: u64,
-    times: u8,
+    retransmits: u8,
 }
 
-/// One leg's answers. Takes no room before the first ask.
+/// Retransmission limiter for one subscriber and track. Allocates on the first NACK.
 #[derive(Clone, Debug, Default)]
 pub struct Resends {
     slots: Vec<Option<Slot>>,
 }
 
 impl Resends {
-    /// A packet is asked for at `now` over a round trip of `rtt` (both ms). `number` tells packets of a leg apart.
+    /// Handles a NACK for the packet with sequence number `number`. `now` and `rtt` are in ms.
     pub fn ask(&mut self, number: u64, now: u64, rtt: u64) -> Answer {
         if self.slots.is_empty() {
             self.slots.resize(SLOTS, None);
         }
         let slot = &mut self.slots[(number & (SLOTS as u64 - 1)) as usize];
-        let times = match slot {
+        let retransmits = match slot {
             Some(known) if known.number == number => {
-                if known.times >= TIMES_MAX {
+                if known.retransmits >= RETRANSMITS_MAX {
                     return Answer::GivenUp;
                 }
-                let wait = rtt.max(RTT_MIN) << known.times.saturating_sub(1);
+                let wait = rtt.max(RTT_MIN_MS) << known.retransmits.saturating_sub(1);
                 if now < known.at.saturating_add(wait) {
                     return Answer::UnderWay;
                 }
-                known.times + 1
+                known.retransmits + 1
             }
             _ => 1,
         };
-        *slot = Some(Slot { number, at: now, times });
+        *slot = Some(Slot {
+            number,
+            at: now,
+            retransmits,
+        });
         Answer::Send
     }
 }
 
-/// The round trip that a receiver's report tells (RFC 3550, section 6.4.1), in ms: `now` is the middle of the NTP time at which
-/// the report came, `last` that of the sender report that it answers, `held` how long it was kept, in 1/65536 s. None: it
-/// answers none, or makes no sense.
-pub fn round_trip(now: u32, last: u32, held: u32) -> Option<u64> {
-    if last == 0 {
+/// Computes the RTT in ms from a receiver report (RFC 3550, section 6.4.1).
+///
+/// `now` is the middle 32 bits of the report's NTP arrival time, and `lsr` and `dlsr` are its fields, all in 1/65536 s.
+/// `None` if the receiver has seen no sender report or the result is implausible.
+pub fn round_trip(now: u32, lsr: u32, dlsr: u32) -> Option<u64> {
+    if lsr == 0 {
         return None;
     }
-    let trip = now.wrapping_sub(last).wrapping_sub(held);
-    // Half a minute or "less than nothing" is no round trip.
-    (trip < 30 << 16).then(|| (u64::from(trip) * 1_000) >> 16)
+    let rtt = now.wrapping_sub(lsr).wrapping_sub(dlsr);
+    // Rejects 30 s or more, which includes negative values that wrapped.
+    (rtt < 30 << 16).then(|| (u64::from(rtt) * 1_000) >> 16)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Asks as (number, at ms) over a round trip of 40 ms.
+    /// Checks NACKs given as (sequence number, time in ms, expected response), with an RTT of 40 ms.
     #[track_caller]
-    fn check(asks: &[(u64, u64, Answer)]) {
-        let mut resends = Resends::default();
-        for (number, at, expect) in asks {
-            assert_eq!(resends.ask(*number, *at, 40), *expect, "{number} at {at} of {asks:?}");
+    fn check(nacks: &[(u64, u64, Answer)]) {
+        let mut limiter = Resends::default();
+        for (number, at, expect) in nacks {
+            assert_eq!(limiter.ask(*number, *at, 40), *expect, "{number} at {at} of {nacks:?}");
         }
     }
 
     #[test]
-    fn what_may_be_under_way_is_not_sent_again() {
+    fn does_not_retransmit_a_packet_in_flight() {
         use Answer::{GivenUp, Send, UnderWay};
         check(&[
             (7, 0, Send),
@@ -119,21 +124,21 @@ mod tests {
             (7, 281, GivenUp),
             (7, 9_000, GivenUp),
         ]);
-        // One that shares its place is another packet.
+        // A different packet that maps to the same slot replaces the entry.
         check(&[(7, 0, Send), (7 + SLOTS as u64, 0, Send), (7, 1, Send)]);
     }
 
     #[test]
-    fn a_round_trip_is_never_less_than_a_timers_pace() {
-        let mut resends = Resends::default();
-        let answers = [0, 9, 10].map(|at| resends.ask(1, at, 0));
-        assert_eq!(answers, [Answer::Send, Answer::UnderWay, Answer::Send]);
+    fn rtt_has_a_lower_bound() {
+        let mut limiter = Resends::default();
+        let decisions = [0, 9, 10].map(|at| limiter.ask(1, at, 0));
+        assert_eq!(decisions, [Answer::Send, Answer::UnderWay, Answer::Send]);
     }
 
     #[test]
-    fn a_report_tells_the_round_trip() {
+    fn computes_rtt_from_a_receiver_report() {
         let s = 65_536;
-        for (now, last, held, expect) in [
+        for (now, lsr, dlsr, expect) in [
             (10 * s, 9 * s, 0, Some(1_000)),
             (10 * s, 9 * s, s / 2, Some(500)),
             (s / 4, 0_u32.wrapping_sub(s / 4), 0, Some(500)),
@@ -142,7 +147,7 @@ mod tests {
             (10 * s, 9 * s, s + 1, None),
             (100 * s, 9 * s, 0, None),
         ] {
-            assert_eq!(round_trip(now, last, held), expect, "{now} {last} {held}");
+            assert_eq!(round_trip(now, lsr, dlsr), expect, "{now} {lsr} {dlsr}");
         }
     }
 }

@@ -1,136 +1,140 @@
-//! What a viewer's leg calls each packet: its own sequence numbers and timestamps, unbroken across source changes.
+//! Rewrites sequence numbers and timestamps so that a subscriber sees one continuous RTP stream across source switches.
 //!
-//! Within one source a packet's number and time are the source's plus a constant, so that a gap in the source is the
-//! same gap on the leg and a viewer's NACK leads straight back to the shared ring. When the source changes (another
-//! publisher took over) the constants change: numbers go on by one, time by the given step.
+//! Within one source, outgoing values are the source's plus a constant offset. A gap in the source is thus the same gap
+//! for the subscriber, and a NACK maps directly back to the packet cache. When another publisher takes over, `splice`
+//! picks new offsets: the sequence number advances by one and the timestamp by a given step.
 //!
 //! ```text
-//!   source   100 101 102 103 | 7000 7001        (a new publisher after 103)
-//!   leg      500 501 502 503 |  504  505        `splice` chose the constant; 503 is asked for again in vain:
-//!                                               its ring is gone
+//!   source     100 101 102 103 | 7000 7001     a new publisher after 103
+//!   outgoing   500 501 502 503 |  504  505     a NACK for 503 now fails, because the old source's cache is gone
 //! ```
 //!
-//! Between two layers of one seller the pause is known to the tick: both stand on one time line (`capture`), and `switch` takes the
-//! constant from there, so that sound and picture stay in step. A layer's picture may come a moment after the same, or a later, one of
-//! the layer before it; time can't go back, so the leg's then goes at half pace until it is right again.
+//! Simulcast layers of one publisher share a capture timeline ([`crate::capture`]), and `switch` takes the timestamp
+//! offset from it to keep audio and video in sync. The new layer's first frame may be no newer than the last one sent.
+//! Timestamps must not go backwards, so they then advance at half speed until they are back on the timeline.
 
-use crate::stream::gop::Plan;
 use crate::sequence::nearest;
+use crate::stream::gop::Plan;
 
-/// Leg numbers begin in the second cycle, so that nothing before the first underflows.
+/// Outgoing sequence numbers start in the second cycle, so that earlier packets do not underflow.
 const CYCLE: u64 = 1 << 16;
 
-/// The map of one leg and track.
+/// Sequence number and timestamp rewriter for one subscriber and track.
 #[derive(Clone, Debug, Default)]
 pub struct Offsets {
-    /// Leg number minus source number, wrapping.
-    shift: u64,
-    /// Leg timestamp minus source timestamp, wrapping.
-    time_shift: u32,
-    /// The first leg number of this source.
-    since: u64,
-    /// The newest leg number and its timestamp.
+    /// Outgoing minus source sequence number, wrapping.
+    sequence_offset: u64,
+    /// Outgoing minus source timestamp, wrapping.
+    timestamp_offset: u32,
+    /// First outgoing sequence number of the current source.
+    source_start: u64,
+    /// Highest outgoing sequence number, and its timestamp.
     newest: Option<(u64, u32)>,
-    /// The picture group that this leg started with.
+    /// Timestamp compression of the GOP replayed at the start of this source.
     plan: Option<Plan>,
-    /// After a switch that came late: from which leg timestamp on, and by how much.
-    late: Option<(u32, u32)>,
+    /// After a switch to a layer that lags: its first unadjusted timestamp and the lag in ticks.
+    lag: Option<(u32, u32)>,
 }
 
-/// Ticks of the 90 kHz clock between the last picture of a layer and the first of the next, at least: a millisecond.
-const SEAM: u32 = 90;
-/// Ticks that two layers may be apart at their seam, 1 s: more is no time line.
-const FAR: u32 = 90_000;
+/// Minimum timestamp step across a layer switch: 1 ms at 90 kHz.
+const SWITCH_STEP_MIN: u32 = 90;
+/// Layers further apart than this (1 s) do not share a timeline.
+const LAYER_SKEW_MAX: u32 = 90_000;
 
 impl Offsets {
-    /// A leg whose first packet will carry `first`.
+    /// Creates a rewriter whose first outgoing sequence number is `first`.
     pub fn starting_at(first: u16) -> Offsets {
         Offsets {
-            since: CYCLE + u64::from(first),
+            source_start: CYCLE + u64::from(first),
             ..Offsets::default()
         }
     }
 
-    /// Starts (or restarts) with another source, whose first packet is `sequence` at `timestamp`. `step`: how far the
-    /// leg's time goes on over the seam, in ticks. `plan`: the replayed group, if the join has one.
+    /// Starts a new source whose first packet has `sequence` and `timestamp`. The outgoing timestamp advances by `step`
+    /// ticks across the switch. `plan` describes the replayed GOP, if any.
     pub fn splice(&mut self, sequence: u64, timestamp: u32, step: u32, plan: Option<Plan>) {
         let first = plan.as_ref().map_or(timestamp, |p| p.timestamp(timestamp));
         if let Some((newest, last)) = self.newest {
-            self.since = newest + 1;
-            self.time_shift = last.wrapping_add(step).wrapping_sub(first);
+            self.source_start = newest + 1;
+            self.timestamp_offset = last.wrapping_add(step).wrapping_sub(first);
         }
-        self.shift = self.since.wrapping_sub(sequence);
-        (self.plan, self.late) = (plan, None);
+        self.sequence_offset = self.source_start.wrapping_sub(sequence);
+        (self.plan, self.lag) = (plan, None);
     }
 
-    /// Goes on with another layer of the same seller, whose first packet is `sequence` at `timestamp`; its times are `time_shift` less than
-    /// the leg's. False, and nothing is changed: that can't be, by the last time on the leg.
-    pub fn switch(&mut self, sequence: u64, timestamp: u32, time_shift: u32, plan: Option<Plan>) -> bool {
+    /// Switches to another simulcast layer of the same publisher, whose first packet has `sequence` and `timestamp`.
+    /// `timestamp_offset` maps that layer's timestamps to outgoing ones.
+    ///
+    /// Returns false and changes nothing if no packet was sent yet, or if the result is implausibly far from the last
+    /// outgoing timestamp.
+    pub fn switch(&mut self, sequence: u64, timestamp: u32, timestamp_offset: u32, plan: Option<Plan>) -> bool {
         let Some((newest, last)) = self.newest else {
             return false;
         };
         let first = plan
             .as_ref()
             .map_or(timestamp, |p| p.timestamp(timestamp))
-            .wrapping_add(time_shift);
-        let late = last.wrapping_add(SEAM).wrapping_sub(first) as i32;
-        if late.unsigned_abs() > FAR {
+            .wrapping_add(timestamp_offset);
+        let lag = last.wrapping_add(SWITCH_STEP_MIN).wrapping_sub(first) as i32;
+        if lag.unsigned_abs() > LAYER_SKEW_MAX {
             return false;
         }
-        (self.since, self.shift) = (newest + 1, (newest + 1).wrapping_sub(sequence));
-        (self.time_shift, self.plan) = (time_shift, plan);
-        self.late = (late > 0).then_some((first, late.unsigned_abs()));
+        (self.source_start, self.sequence_offset) = (newest + 1, (newest + 1).wrapping_sub(sequence));
+        (self.timestamp_offset, self.plan) = (timestamp_offset, plan);
+        self.lag = (lag > 0).then_some((first, lag.unsigned_abs()));
         true
     }
 
-    /// Catches up: from `late` ticks after the first at half pace, until twice that.
-    fn caught_up(&mut self, placed: u32) -> u32 {
-        let Some((first, late)) = self.late else { return placed };
-        let since = placed.wrapping_sub(first);
-        if (FAR * 8..u32::MAX / 2).contains(&since) {
-            // Long over, and forgotten before the timestamps go round.
-            self.late = None;
+    /// Absorbs the lag after a switch: timestamps start `lag` ticks ahead and advance at half speed for `2 * lag`
+    /// ticks.
+    fn absorb_lag(&mut self, outgoing: u32) -> u32 {
+        let Some((first, lag)) = self.lag else { return outgoing };
+        let elapsed = outgoing.wrapping_sub(first);
+        if (LAYER_SKEW_MAX * 8..u32::MAX / 2).contains(&elapsed) {
+            // Long since caught up. Clear the state before the timestamps wrap.
+            self.lag = None;
         }
-        if since < late * 2 {
-            first.wrapping_add(late).wrapping_add(since / 2)
+        if elapsed < lag * 2 {
+            first.wrapping_add(lag).wrapping_add(elapsed / 2)
         } else {
-            placed
+            outgoing
         }
     }
 
-    /// Number and timestamp on the leg of a source packet. The number goes on over 2^16, from the first packet's cycle 0: it
-    /// is what SRTP calls the packet's index. None: the packet precedes the seam.
+    /// Returns a source packet's outgoing sequence number and timestamp, or `None` if it precedes the last switch. The
+    /// number is the SRTP packet index: it includes the rollover count, which is 0 for the first packet.
     pub fn place(&mut self, sequence: u64, timestamp: u32) -> Option<(u64, u32)> {
-        let number = sequence.wrapping_add(self.shift);
-        if number < self.since || number > self.since.wrapping_add(u64::MAX >> 1) {
+        let number = sequence.wrapping_add(self.sequence_offset);
+        if number < self.source_start || number > self.source_start.wrapping_add(u64::MAX >> 1) {
             return None;
         }
         let planned = match &self.plan {
             Some(plan) if plan.covers(sequence) => plan.timestamp(timestamp),
             _ => timestamp,
         };
-        let placed = self.caught_up(planned.wrapping_add(self.time_shift));
+        let outgoing = self.absorb_lag(planned.wrapping_add(self.timestamp_offset));
         if self.newest.is_none_or(|(newest, _)| number > newest) {
-            self.newest = Some((number, placed));
+            self.newest = Some((number, outgoing));
         }
-        Some((number - CYCLE, placed))
+        Some((number - CYCLE, outgoing))
     }
 
-    /// The source number that a leg's number stands for, if its source is still this one.
+    /// Maps a NACKed sequence number back to the source's. `None` if it is outside the range sent from the current
+    /// source.
     pub fn source_of(&self, number: u16) -> Option<u64> {
         let (newest, _) = self.newest?;
         let number = nearest(newest, number);
-        (number >= self.since && number <= newest).then(|| number.wrapping_sub(self.shift))
+        (number >= self.source_start && number <= newest).then(|| number.wrapping_sub(self.sequence_offset))
     }
 
-    /// What the leg's timestamps are more than the source's.
-    pub fn time_shift(&self) -> u32 {
-        self.time_shift
+    /// Outgoing minus source timestamp.
+    pub fn timestamp_offset(&self) -> u32 {
+        self.timestamp_offset
     }
 
-    /// A live source timestamp as the leg has it (for sender reports).
+    /// Converts a live source timestamp to an outgoing one, for sender reports.
     pub fn timestamp(&self, timestamp: u32) -> u32 {
-        timestamp.wrapping_add(self.time_shift)
+        timestamp.wrapping_add(self.timestamp_offset)
     }
 }
 
@@ -142,139 +146,146 @@ mod tests {
     use std::vec::Vec;
 
     #[test]
-    fn a_new_source_goes_on_where_the_old_one_stopped() {
-        let mut leg = Offsets::starting_at(500);
-        leg.splice(100, 9_000, 0, None);
-        assert_eq!([100, 101, 103].map(|n| leg.place(n, 9_000).unwrap().0), [500, 501, 503]);
-        leg.splice(7_000, 50, 3_000, None);
-        assert_eq!(leg.place(7_000, 50), Some((504, 12_000)));
-        assert_eq!(leg.place(7_001, 3_050), Some((505, 15_000)));
-        assert_eq!(leg.place(6_999, 50), None);
+    fn a_new_source_continues_the_outgoing_stream() {
+        let mut munger = Offsets::starting_at(500);
+        munger.splice(100, 9_000, 0, None);
+        assert_eq!(
+            [100, 101, 103].map(|n| munger.place(n, 9_000).unwrap().0),
+            [500, 501, 503]
+        );
+        munger.splice(7_000, 50, 3_000, None);
+        assert_eq!(munger.place(7_000, 50), Some((504, 12_000)));
+        assert_eq!(munger.place(7_001, 3_050), Some((505, 15_000)));
+        assert_eq!(munger.place(6_999, 50), None);
     }
 
-    /// A leg that got pictures up to time 9,000 (100 packets, one each 3,000 ticks); then a layer whose times are 50,000 more, and whose
-    /// first picture is of the leg's time `first`. Gives the times of its first pictures.
+    /// Sends frames 3,000 ticks apart up to timestamp 9,000, then switches to a layer whose timestamps are 50,000
+    /// higher and whose first frame maps to `first`. Checks the next five outgoing timestamps.
     #[track_caller]
-    fn switched(first: u32, expect: [u32; 5]) {
-        let mut leg = Offsets::starting_at(0);
-        leg.splice(100, 0, 0, None);
+    fn check_switch(first: u32, expect: [u32; 5]) {
+        let mut munger = Offsets::starting_at(0);
+        munger.splice(100, 0, 0, None);
         for n in 0..4 {
-            leg.place(100 + n, n as u32 * 3_000);
+            munger.place(100 + n, n as u32 * 3_000);
         }
-        assert!(leg.switch(70, first.wrapping_add(50_000), 0u32.wrapping_sub(50_000), None));
-        let placed = [0, 1, 2, 3, 4].map(|n| {
+        assert!(munger.switch(70, first.wrapping_add(50_000), 0u32.wrapping_sub(50_000), None));
+        let outgoing = [0, 1, 2, 3, 4].map(|n| {
             let time = first.wrapping_add(50_000 + n * 3_000);
-            leg.place(70 + u64::from(n), time).unwrap()
+            munger.place(70 + u64::from(n), time).unwrap()
         });
-        assert_eq!(placed.map(|(number, _)| number), [4, 5, 6, 7, 8], "numbers go on");
-        assert_eq!(placed.map(|(_, time)| time), expect, "from {first}");
+        assert_eq!(
+            outgoing.map(|(number, _)| number),
+            [4, 5, 6, 7, 8],
+            "sequence numbers continue"
+        );
+        assert_eq!(outgoing.map(|(_, time)| time), expect, "from {first}");
     }
 
     #[test]
-    fn a_layer_goes_on_in_the_sellers_time() {
-        switched(12_000, [12_000, 15_000, 18_000, 21_000, 24_000]);
-        // Its first picture is the one that was just sent, or the one before: time stands nearly still, and is soon right again.
-        switched(9_000, [9_090, 12_000, 15_000, 18_000, 21_000]);
-        switched(6_000, [9_090, 10_590, 12_090, 15_000, 18_000]);
+    fn a_layer_switch_keeps_the_publishers_timeline() {
+        check_switch(12_000, [12_000, 15_000, 18_000, 21_000, 24_000]);
+        // The new layer starts with the frame just sent, or the one before. Timestamps slow down and soon catch up.
+        check_switch(9_000, [9_090, 12_000, 15_000, 18_000, 21_000]);
+        check_switch(6_000, [9_090, 10_590, 12_090, 15_000, 18_000]);
     }
 
     #[test]
-    fn layers_that_are_far_apart_have_no_time_in_common() {
-        let mut leg = Offsets::starting_at(0);
-        assert!(!leg.switch(7, 0, 0, None), "nothing was sent yet");
-        leg.splice(100, 0, 0, None);
-        leg.place(100, 0);
+    fn rejects_a_switch_between_unrelated_timelines() {
+        let mut munger = Offsets::starting_at(0);
+        assert!(!munger.switch(7, 0, 0, None), "nothing was sent yet");
+        munger.splice(100, 0, 0, None);
+        munger.place(100, 0);
         for time in [200_000, 0u32.wrapping_sub(200_000)] {
-            assert!(!leg.switch(7, time, 0, None));
+            assert!(!munger.switch(7, time, 0, None));
         }
-        assert_eq!(leg.place(101, 3_000), Some((1, 3_000)), "it goes on as it was");
+        assert_eq!(munger.place(101, 3_000), Some((1, 3_000)), "the state is unchanged");
     }
 
     #[test]
-    fn a_nack_leads_back_to_the_source_but_not_over_the_seam() {
-        let mut leg = Offsets::starting_at(65_535);
-        leg.splice(100, 0, 0, None);
+    fn a_nack_maps_back_to_the_current_source_only() {
+        let mut munger = Offsets::starting_at(65_535);
+        munger.splice(100, 0, 0, None);
         for n in 100..110 {
-            leg.place(n, 0);
+            munger.place(n, 0);
         }
         assert_eq!(
-            (leg.source_of(65_535), leg.source_of(0), leg.source_of(8)),
+            (munger.source_of(65_535), munger.source_of(0), munger.source_of(8)),
             (Some(100), Some(101), Some(109))
         );
-        assert_eq!((leg.source_of(9), leg.source_of(65_534)), (None, None));
-        leg.splice(5, 0, 0, None);
-        leg.place(5, 0);
-        assert_eq!((leg.source_of(9), leg.source_of(8)), (Some(5), None));
+        assert_eq!((munger.source_of(9), munger.source_of(65_534)), (None, None));
+        munger.splice(5, 0, 0, None);
+        munger.place(5, 0);
+        assert_eq!((munger.source_of(9), munger.source_of(8)), (Some(5), None));
     }
 
     #[test]
-    fn an_index_counts_the_cycles_from_the_first_packets() {
-        let mut leg = Offsets::starting_at(65_534);
-        leg.splice(100, 0, 0, None);
-        let indexes = [100, 101, 102, 101, 100 + (1 << 16)].map(|n| leg.place(n, 0).unwrap().0);
+    fn the_packet_index_counts_rollovers_from_the_first_packet() {
+        let mut munger = Offsets::starting_at(65_534);
+        munger.splice(100, 0, 0, None);
+        let indexes = [100, 101, 102, 101, 100 + (1 << 16)].map(|n| munger.place(n, 0).unwrap().0);
         assert_eq!(indexes, [65_534, 65_535, 65_536, 65_535, 131_070]);
     }
 
     #[test]
-    fn a_retransmission_has_the_number_of_the_first_time() {
-        let mut leg = Offsets::starting_at(1);
-        leg.splice(10, 70, 0, None);
-        let first = leg.place(10, 70);
-        leg.place(11, 80);
-        assert_eq!(leg.place(10, 70), first);
+    fn a_retransmission_keeps_its_sequence_number() {
+        let mut munger = Offsets::starting_at(1);
+        munger.splice(10, 70, 0, None);
+        let first = munger.place(10, 70);
+        munger.place(11, 80);
+        assert_eq!(munger.place(10, 70), first);
     }
 
     proptest! {
-        /// Whatever the sources: leg numbers of one leg are unique, rise with their source, and lead back.
+        /// For any sources, outgoing sequence numbers are consecutive and map back to the source's.
         #[test]
-        fn numbers_are_unbroken(start: u16, sources in proptest::collection::vec(
+        fn sequence_numbers_are_consecutive(start: u16, sources in proptest::collection::vec(
             (1u64 << 16..1 << 40, any::<u32>(), 1usize..300), 1..6))
         {
-            let mut leg = Offsets::starting_at(start);
+            let mut munger = Offsets::starting_at(start);
             let mut expect = start;
             for (first, time, count) in sources {
-                leg.splice(first, time, 3_000, None);
+                munger.splice(first, time, 3_000, None);
                 for n in 0..count as u64 {
-                    let (number, _) = leg.place(first + n, time.wrapping_add(n as u32 * 3_000)).unwrap();
+                    let (number, _) = munger.place(first + n, time.wrapping_add(n as u32 * 3_000)).unwrap();
                     prop_assert_eq!(number as u16, expect);
-                    prop_assert_eq!(leg.source_of(number as u16), Some(first + n));
+                    prop_assert_eq!(munger.source_of(number as u16), Some(first + n));
                     expect = expect.wrapping_add(1);
                 }
             }
         }
 
-        /// However early or late a layer's first picture is: time only goes forward, and is right in the end.
+        /// However early or late the new layer starts, timestamps strictly increase and return to the timeline.
         #[test]
-        fn layers_never_turn_time_back(last: u32, first in 0u32..80_000, apart: u32) {
-            let mut leg = Offsets::starting_at(9);
-            leg.splice(1, last, 0, None);
-            leg.place(1, last);
+        fn timestamps_increase_across_a_layer_switch(last: u32, first in 0u32..80_000, offset: u32) {
+            let mut munger = Offsets::starting_at(9);
+            munger.splice(1, last, 0, None);
+            munger.place(1, last);
             let start = last.wrapping_sub(40_000).wrapping_add(first);
-            prop_assert!(leg.switch(500, start.wrapping_sub(apart), apart, None));
+            prop_assert!(munger.switch(500, start.wrapping_sub(offset), offset, None));
             let mut before = last;
             for n in 0..100u32 {
                 let time = start.wrapping_add(n * 1_500);
-                let (_, placed) = leg.place(500 + u64::from(n), time.wrapping_sub(apart)).unwrap();
-                prop_assert!((placed.wrapping_sub(before) as i32) > 0);
-                before = placed;
+                let (_, outgoing) = munger.place(500 + u64::from(n), time.wrapping_sub(offset)).unwrap();
+                prop_assert!((outgoing.wrapping_sub(before) as i32) > 0);
+                before = outgoing;
                 if n == 99 {
-                    prop_assert_eq!(placed, time);
+                    prop_assert_eq!(outgoing, time);
                 }
             }
         }
 
-        /// Time never steps back over a seam, and keeps the source's pace within it.
+        /// Timestamps keep the source's pace, including across a splice.
         #[test]
-        fn time_goes_on(times in proptest::collection::vec(any::<u32>(), 1..6)) {
-            let mut leg = Offsets::starting_at(0);
-            let mut placed = Vec::new();
+        fn timestamps_keep_their_pace_across_a_splice(times in proptest::collection::vec(any::<u32>(), 1..6)) {
+            let mut munger = Offsets::starting_at(0);
+            let mut outgoing = Vec::new();
             for time in times {
-                leg.splice(1 << 20, time, 3_000, None);
+                munger.splice(1 << 20, time, 3_000, None);
                 for n in 0..3u32 {
-                    placed.push(leg.place((1 << 20) + u64::from(n), time.wrapping_add(n * 3_000)).unwrap().1);
+                    outgoing.push(munger.place((1 << 20) + u64::from(n), time.wrapping_add(n * 3_000)).unwrap().1);
                 }
             }
-            for pair in placed.windows(2) {
+            for pair in outgoing.windows(2) {
                 prop_assert_eq!(pair[1].wrapping_sub(pair[0]), 3_000);
             }
         }
