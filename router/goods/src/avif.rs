@@ -3,7 +3,7 @@
 
 use crate::{
     Failed, Store,
-    cage::{self, Bounds},
+    sandbox::{self, Bounds},
 };
 use image::DynamicImage;
 use tokio::sync::Semaphore;
@@ -13,7 +13,7 @@ static ROOM: Semaphore = Semaphore::const_new(128);
 /// Pictures that are made at a time.
 static TURN: Semaphore = Semaphore::const_new(1);
 const BOUNDS: Bounds = Bounds::of(60);
-/// What looks as `picture::QUALITY` does: less is better and larger.
+/// What looks as `resize::QUALITY` does: less is better and larger.
 const CRF: &str = "23";
 
 /// A picture's largest size as pixels, and all sizes.
@@ -50,15 +50,15 @@ pub(crate) fn later(store: &Store, auction: &str, good: &str, plain: Plain) {
 
 /// Makes them, and puts them beside the others.
 pub(crate) async fn add(store: &Store, auction: &str, good: &str, plain: Plain) -> Result<(), Failed> {
-    if cage::ready().await.is_err() {
+    if sandbox::ready().await.is_err() {
         return Ok(());
     }
     let dir = store.workbench().map_err(Failed::for_now)?;
     let written = tokio::fs::write(dir.path().join("in"), plain.rgb).await;
     written.map_err(Failed::for_now)?;
-    cage::run(dir.path(), BOUNDS, "ffmpeg", &recipe(&plain.sizes), |_| {}).await?;
+    sandbox::run(dir.path(), BOUNDS, "ffmpeg", &recipe(&plain.sizes), |_| {}).await?;
     for (w, _) in plain.sizes {
-        let file = cage::brought(&dir.path().join(format!("w{w}.avif"))).await?;
+        let file = sandbox::brought(&dir.path().join(format!("w{w}.avif"))).await?;
         let beside = store.size(auction, good, &format!("w{w}.webp")).await;
         // Noise may get larger.
         if beside.map_err(Failed::for_now)? > Some(file.len() as u64) {

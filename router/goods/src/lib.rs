@@ -14,13 +14,13 @@
 //! Deliberately absent: who may do what, and which node works on what (`auction::goods`).
 
 mod avif;
-mod cage;
-mod film;
-mod header;
-mod picture;
+mod sandbox;
+mod transcode;
+mod decode_cost;
+mod resize;
 mod store;
 
-pub use picture::PICTURE_MAX;
+pub use resize::PICTURE_MAX;
 pub use store::{Head, Store, kind};
 
 use serde::{Deserialize, Serialize};
@@ -116,7 +116,7 @@ pub async fn work(
     let made = match kind {
         Kind::Picture => {
             let bytes = store.whole(upload, PICTURE_MAX).await.map_err(Failed::for_now)?;
-            picture::make(bytes).await?
+            resize::make(bytes).await?
         }
         Kind::Film => {
             let dir = store.workbench().map_err(Failed::for_now)?;
@@ -124,7 +124,7 @@ pub async fn work(
                 .copy(upload, &dir.path().join("in"))
                 .await
                 .map_err(Failed::for_now)?;
-            film::make(store, auction, upload, dir.path(), tell).await?
+            transcode::make(store, auction, upload, dir.path(), tell).await?
         }
     };
     for (name, bytes) in made.files {

@@ -1,6 +1,6 @@
 //! Where uploads and what is made of them lie: a folder, or a bucket.
 
-use crate::cage::has_room;
+use crate::sandbox::has_room;
 use bytes::{Bytes, BytesMut};
 use futures_util::{
     Stream, StreamExt, TryStreamExt,

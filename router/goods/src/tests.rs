@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-mod evil;
+mod malicious;
 
 use super::*;
 use bytes::Bytes;
@@ -124,7 +124,7 @@ async fn a_picture_gets_smaller_once_it_can_be_seen_and_looks_the_same() {
         "-",
     ];
     let drawn = Bytes::from(ffmpeg(&drawn));
-    let made = picture::make(drawn.clone()).await.unwrap();
+    let made = resize::make(drawn.clone()).await.unwrap();
     for (name, bytes) in made.files {
         store.put("lot", "a", &name, bytes).await.unwrap();
     }
@@ -147,7 +147,7 @@ async fn a_picture_gets_smaller_once_it_can_be_seen_and_looks_the_same() {
     }
     // Whoever takes it away meanwhile has taken all of it away.
     store.drop("lot", "a").await.unwrap();
-    let again = picture::make(drawn).await.unwrap().plain.unwrap();
+    let again = resize::make(drawn).await.unwrap().plain.unwrap();
     avif::add(&store, "lot", "a", again).await.unwrap();
     assert_eq!(store.size("lot", "a", "w1200.avif").await.unwrap(), None);
 }
@@ -246,7 +246,7 @@ fn ftyp(rest: &[u8]) -> Vec<u8> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_film_is_made_and_its_maker_reaches_nothing() {
-    assert_eq!(cage::ready().await, Ok(()), "ffmpeg and bubblewrap are there");
+    assert_eq!(sandbox::ready().await, Ok(()), "ffmpeg and bubblewrap are there");
     let dir = tempfile::tempdir().unwrap();
     let store = store(dir.path());
     let film = dir.path().join("film.mp4");
@@ -290,9 +290,9 @@ except OSError: print(*sorted(os.listdir('/work')))
     );
     let (beside, mut said) = (tempfile::tempdir().unwrap(), Vec::new());
     std::fs::write(beside.path().join("in"), "a film").unwrap();
-    let ran = cage::run(
+    let ran = sandbox::run(
         beside.path(),
-        cage::Bounds::of(20),
+        sandbox::Bounds::of(20),
         "python3",
         &["-c".into(), tries],
         |line| {

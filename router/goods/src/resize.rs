@@ -1,6 +1,6 @@
 //! Pictures: decoded within bounds that their header is held against, turned upright, made smaller, written anew.
 
-use crate::{Failed, Made, Shown, avif::Plain, header};
+use crate::{Failed, Made, Shown, avif::Plain, decode_cost};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use fast_image_resize::{FilterType, ResizeAlg, ResizeOptions, Resizer};
@@ -52,7 +52,7 @@ fn decode(bytes: &[u8]) -> Result<DynamicImage, Failed> {
     let taken = [ImageFormat::Jpeg, ImageFormat::Png, ImageFormat::Gif, ImageFormat::WebP];
     let format = image::guess_format(bytes).ok().filter(|format| taken.contains(format));
     let format = format.ok_or_else(|| Failed::for_good("kind"))?;
-    let (bytes, claims) = header::read(format, bytes).ok_or_else(damaged)?;
+    let (bytes, claims) = decode_cost::read(format, bytes).ok_or_else(damaged)?;
     let mut reader = ImageReader::with_format(Cursor::new(bytes), format);
     reader.limits(at_most(WORDS_MAX));
     let mut decoder = reader.into_decoder().map_err(no)?;

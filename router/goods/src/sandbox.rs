@@ -8,7 +8,7 @@
 //! **Whose fault it is** decides what its seller is told. Memory, work and files are as much as a file asks for, on any machine: more than its bounds
 //! is `too_large`, for good. Time by the clock is the machine's: who has had too little of it is tried again.
 
-mod filter;
+mod seccomp;
 
 use crate::Failed;
 use bytes::Bytes;
@@ -79,7 +79,7 @@ impl Bounds {
 fn caged(dir: &Path, bounds: Bounds, program: &str, args: &[String]) -> io::Result<Command> {
     // Of what a child is given only its input is sure to get there: a shell puts it where `bwrap` looks for it. The program itself hears nothing.
     let (filter, mut to) = io::pipe()?;
-    to.write_all(&filter::program())?;
+    to.write_all(&seccomp::program())?;
     let mut command = Command::new("sh");
     command
         .args(["-c", "exec \"$@\" 3<&0 </dev/null", "sh", "prlimit"])

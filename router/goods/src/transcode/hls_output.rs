@@ -1,6 +1,6 @@
 //! What ffmpeg has made of a film, as it lies in the cage's folder: whoever took it over in there may have left anything.
 
-use crate::{Failed, cage::brought, kind};
+use crate::{Failed, sandbox::brought, kind};
 use std::path::Path;
 
 /// Most files: ten minutes in three sizes are some 460.

@@ -1,11 +1,11 @@
 //! Films: cut into pieces of four seconds, in up to three sizes, as HLS plays them; and a picture of each.
 
-mod pieces;
+mod hls_output;
 
 use crate::{
     Failed, Made, Store,
-    cage::{self, Bounds, brought},
-    picture, sniff,
+    sandbox::{self, Bounds, brought},
+    resize, sniff,
 };
 use serde::Deserialize;
 use std::path::Path;
@@ -182,13 +182,13 @@ pub(crate) async fn make(
     dir: &Path,
     tell: impl Fn(u32) + Send + Sync,
 ) -> Result<Made, Failed> {
-    cage::ready().await.map_err(Failed::for_now)?;
+    sandbox::ready().await.map_err(Failed::for_now)?;
     let demuxer = demuxer(&dir.join("in")).await?;
     let mut said = String::new();
     // Nothing of its tags: there may be any number.
     let wanted = "stream=codec_type,width,height:format=duration";
     let look = ["-v", "error", "-of", "json", "-show_entries", wanted].map(str::to_owned);
-    cage::run(
+    sandbox::run(
         dir,
         LOOK,
         "ffprobe",
@@ -209,9 +209,9 @@ pub(crate) async fn make(
             tell((us / facts.seconds).clamp(0.0, 990_000.0) as u32);
         }
     };
-    cage::run(dir, bounds, "ffmpeg", &recipe(demuxer, facts), heard).await?;
+    sandbox::run(dir, bounds, "ffmpeg", &recipe(demuxer, facts), heard).await?;
     let out = dir.join("out");
-    let (_, seconds) = pieces::made(&out).await?;
+    let (_, seconds) = hls_output::made(&out).await?;
     let still = [
         text(&["-nostdin", "-v", "error", "-ss", &format!("{:.3}", seconds / 10.0)]),
         no_larger(),
@@ -221,10 +221,10 @@ pub(crate) async fn make(
     ];
     // It may have to read from the film's first frame on, and says nothing meanwhile.
     let silent = bounds.longest;
-    cage::run(dir, Bounds { silent, ..bounds }, "ffmpeg", &still.concat(), |_| {}).await?;
-    let mut made = picture::make(brought(&dir.join("still.png")).await?).await?;
+    sandbox::run(dir, Bounds { silent, ..bounds }, "ffmpeg", &still.concat(), |_| {}).await?;
+    let mut made = resize::make(brought(&dir.join("still.png")).await?).await?;
     // Whoever took it over could write to the pieces, too. Now nobody can.
-    let (names, seconds) = pieces::made(&out).await?;
+    let (names, seconds) = hls_output::made(&out).await?;
     made.shown.film_ms = Some((seconds * 1_000.0).round() as u64);
     for name in names {
         let piece = brought(&out.join(&name)).await?;

@@ -373,9 +373,9 @@ async fn files_that_mean_harm_are_refused() {
 fn no_picture_takes_more_memory_than_it_may() {
     for (what, bytes, _) in pictures() {
         // A decoder that panics is one that refuses.
-        let make = || drop(std::panic::catch_unwind(|| picture::make_here(&bytes)));
+        let make = || drop(std::panic::catch_unwind(|| resize::make_here(&bytes)));
         let taken = allocation_counter::measure(make).bytes_max;
-        assert!(taken <= picture::BYTES_MAX, "{what}: {taken} bytes");
+        assert!(taken <= resize::BYTES_MAX, "{what}: {taken} bytes");
     }
 }
 
@@ -386,10 +386,10 @@ async fn a_film_without_an_end_to_its_edits_is_stopped() {
     let film = edited(&film("testsrc=s=64x48:r=10:d=2", "mp4"), 300_000);
     std::fs::write(dir.path().join("in"), film).unwrap();
     let read = ["-nostdin", "-v", "error", "-f", "mov", "-i", "in", "-f", "null", "-"].map(str::to_owned);
-    let bounds = cage::Bounds {
+    let bounds = sandbox::Bounds {
         work_s: 1,
-        ..cage::Bounds::of(60)
+        ..sandbox::Bounds::of(60)
     };
-    let ran = cage::run(dir.path(), bounds, "ffmpeg", &read, |_| {}).await;
+    let ran = sandbox::run(dir.path(), bounds, "ffmpeg", &read, |_| {}).await;
     assert_eq!(ran, Err(Failed::for_good("too_large")));
 }
