@@ -1,86 +1,88 @@
-//! The same pictures as AVIF, which look no worse with a third less of bytes. It takes a second of a core, and by ffmpeg as it is the cage's, at low
-//! priority: so they are made once a picture can be seen. Who asks before that, or takes no AVIF, gets WebP (`router::http::goods`).
+//! Background AVIF encoding of image renditions.
+//!
+//! AVIF is about a third smaller than WebP at the same quality, but takes a CPU second in the low-priority sandbox. It
+//! therefore runs after the image is published. Clients get WebP until then, or if they do not accept AVIF.
 
 use crate::{
     Failed, Store,
-    sandbox::{self, Bounds},
+    sandbox::{self, ResourceLimits},
 };
 use image::DynamicImage;
 use tokio::sync::Semaphore;
 
-/// What may wait for its turn, MB of pixels: ten photos and more. One that finds no room stays WebP.
-static ROOM: Semaphore = Semaphore::const_new(128);
-/// Pictures that are made at a time.
-static TURN: Semaphore = Semaphore::const_new(1);
-const BOUNDS: Bounds = Bounds::of(60);
-/// What looks as `resize::QUALITY` does: less is better and larger.
+/// Queue budget in MiB of raw pixels, enough for ten photos or more. An image that does not fit stays WebP only.
+static QUEUE_MIB: Semaphore = Semaphore::const_new(128);
+/// One image is encoded at a time.
+static ENCODE_SLOT: Semaphore = Semaphore::const_new(1);
+const LIMITS: ResourceLimits = ResourceLimits::with_cpu_s(60);
+/// Constant rate factor that matches the WebP quality in `resize`. Lower is better and larger.
 const CRF: &str = "23";
 
-/// A picture's largest size as pixels, and all sizes.
-pub(crate) struct Plain {
+/// Raw pixels of an image's largest rendition, and the dimensions of all renditions.
+pub(crate) struct AvifInput {
     rgb: Vec<u8>,
     sizes: Vec<(u32, u32)>,
 }
 
-impl Plain {
-    /// Of its sizes, the largest first. None: one that can be seen through isn't made.
-    pub(crate) fn of(sizes: &[DynamicImage]) -> Option<Plain> {
-        let largest = sizes.first().filter(|picture| !picture.color().has_alpha())?;
-        Some(Plain {
+impl AvifInput {
+    /// Takes the renditions, largest first. `None` for an image with an alpha channel, which stays WebP only.
+    pub(crate) fn new(sizes: &[DynamicImage]) -> Option<AvifInput> {
+        let largest = sizes.first().filter(|image| !image.color().has_alpha())?;
+        Some(AvifInput {
             rgb: largest.to_rgb8().into_raw(),
             sizes: sizes.iter().map(|size| (size.width(), size.height())).collect(),
         })
     }
 }
 
-/// Has a picture made that can be seen already.
-pub(crate) fn later(store: &Store, auction: &str, good: &str, plain: Plain) {
-    let megabytes = u32::try_from(plain.rgb.len() >> 20).unwrap_or(u32::MAX);
-    let Ok(room) = ROOM.try_acquire_many(megabytes.saturating_add(1)) else {
+/// Queues the encoding of an image whose WebP renditions are stored.
+pub(crate) fn spawn_encode(store: &Store, auction: &str, media_id: &str, avif_input: AvifInput) {
+    let megabytes = u32::try_from(avif_input.rgb.len() >> 20).unwrap_or(u32::MAX);
+    let Ok(queued) = QUEUE_MIB.try_acquire_many(megabytes.saturating_add(1)) else {
         return;
     };
-    let (store, auction, good) = (store.clone(), auction.to_owned(), good.to_owned());
+    let (store, auction, media_id) = (store.clone(), auction.to_owned(), media_id.to_owned());
     tokio::spawn(async move {
-        let (_room, _turn) = (room, TURN.acquire().await);
-        if let Err(why) = add(&store, &auction, &good, plain).await {
-            tracing::debug!(auction, good, %why, "a picture stays WebP");
+        let (_queued, _permit) = (queued, ENCODE_SLOT.acquire().await);
+        if let Err(error) = encode(&store, &auction, &media_id, avif_input).await {
+            tracing::debug!(auction, media_id, %error, "AVIF encoding failed; the image is served as WebP");
         }
     });
 }
 
-/// Makes them, and puts them beside the others.
-pub(crate) async fn add(store: &Store, auction: &str, good: &str, plain: Plain) -> Result<(), Failed> {
+/// Encodes the AVIF renditions and stores those that are smaller than their WebP. Does nothing without a sandbox.
+pub(crate) async fn encode(store: &Store, auction: &str, media_id: &str, avif_input: AvifInput) -> Result<(), Failed> {
     if sandbox::ready().await.is_err() {
         return Ok(());
     }
-    let dir = store.workbench().map_err(Failed::for_now)?;
-    let written = tokio::fs::write(dir.path().join("in"), plain.rgb).await;
-    written.map_err(Failed::for_now)?;
-    sandbox::run(dir.path(), BOUNDS, "ffmpeg", &recipe(&plain.sizes), |_| {}).await?;
-    for (w, _) in plain.sizes {
-        let file = sandbox::brought(&dir.path().join(format!("w{w}.avif"))).await?;
-        let beside = store.size(auction, good, &format!("w{w}.webp")).await;
-        // Noise may get larger.
-        if beside.map_err(Failed::for_now)? > Some(file.len() as u64) {
-            let put = store.put(auction, good, &format!("w{w}.avif"), file).await;
-            put.map_err(Failed::for_now)?;
+    let dir = store.scratch_dir().map_err(Failed::transient)?;
+    let written = tokio::fs::write(dir.path().join("in"), avif_input.rgb).await;
+    written.map_err(Failed::transient)?;
+    sandbox::run(dir.path(), LIMITS, "ffmpeg", &ffmpeg_args(&avif_input.sizes), |_| {}).await?;
+    for (w, _) in avif_input.sizes {
+        let file = sandbox::read_output(&dir.path().join(format!("w{w}.avif"))).await?;
+        let webp_size = store.size(auction, media_id, &format!("w{w}.webp")).await;
+        // A noisy image can be larger as AVIF.
+        if webp_size.map_err(Failed::transient)? > Some(file.len() as u64) {
+            let put = store.put(auction, media_id, &format!("w{w}.avif"), file).await;
+            put.map_err(Failed::transient)?;
         }
-        // Whoever took it away meanwhile has deleted what there was.
+        // If the image was deleted meanwhile, delete what was just written too.
         if store
-            .size(auction, good, &format!("w{w}.webp"))
+            .size(auction, media_id, &format!("w{w}.webp"))
             .await
             .is_ok_and(|size| size.is_none())
         {
-            return store.drop(auction, good).await.map_err(Failed::for_now);
+            return store.drop(auction, media_id).await.map_err(Failed::transient);
         }
     }
     Ok(())
 }
 
-fn recipe(sizes: &[(u32, u32)]) -> Vec<String> {
+fn ffmpeg_args(sizes: &[(u32, u32)]) -> Vec<String> {
     let (w, h) = sizes.first().copied().unwrap_or_default();
-    let ways: String = (0..sizes.len()).map(|n| format!("[in{n}]")).collect();
-    let mut graph = format!("[0:v]split={}{ways}", sizes.len());
+    let labels: String = (0..sizes.len()).map(|n| format!("[in{n}]")).collect();
+    let mut graph = format!("[0:v]split={}{labels}", sizes.len());
     let mut files = Vec::new();
     for (n, (w, h)) in sizes.iter().enumerate() {
         graph += &format!(";[in{n}]scale={w}:{h}:out_color_matrix=bt709,format=yuv420p[v{n}]");
@@ -89,7 +91,7 @@ fn recipe(sizes: &[(u32, u32)]) -> Vec<String> {
              -color_range tv -colorspace bt709 -color_primaries bt709 -color_trc iec61966-2-1 w{w}.avif"
         ));
     }
-    // Else what finds no room on its disk is no error.
+    // Without `-xerror`, ffmpeg ignores a write that fails on a full disk.
     let all = format!(
         "-nostdin -v error -xerror -protocol_whitelist file -f rawvideo -pixel_format rgb24 -video_size {w}x{h} -i in -filter_complex {graph} {}",
         files.join(" ")

@@ -1,54 +1,55 @@
-//! Pictures and films of items, from what a seller's browser sends to what everybody's browser is shown.
+//! Item media: stores resumable uploads of images and videos, and converts them into the renditions that browsers load.
 //!
 //! ```text
-//!   upload, piece by piece --> uploads/ID/OFFSET …   --work--> items/AUCTION/ID/w320.webp w960.webp …
-//!                              (a folder or a bucket)                          index.m3u8 0.m3u8 0_0001.ts …
+//!   upload chunks --> uploads/ID/OFFSET…  --process-->  items/AUCTION/ID/w320.webp w960.webp …
+//!                     (a directory or a bucket)                          index.m3u8 0.m3u8 0_0001.ts …
 //! ```
 //!
-//! **Nothing that a stranger sends is ever shown.** What is shown is made here, of pixels: so no file is two things at once, and nothing
-//! that a camera wrote into it (a place, say) gets out. A picture's size is known from its first bytes, before memory is taken for it
-//! (`picture`, `header`). Films are read by ffmpeg, which has had its mistakes: it runs in a cage (`cage`).
+//! Uploaded bytes are never served. Every rendition is re-encoded from decoded pixels, which defeats polyglot files and
+//! strips metadata such as GPS positions. An image's decoding cost is checked from its headers before memory is
+//! allocated (`resize`, `decode_cost`). Videos are decoded by ffmpeg, which has a history of vulnerabilities and so
+//! runs in a `sandbox`.
 //!
-//! **An upload has no state but its pieces**, so it goes on at any node that reads the same store, after any accident.
+//! An upload's only state is its stored chunks, so it can resume after any failure on any node that shares the store.
 //!
-//! Deliberately absent: who may do what, and which node works on what (`auction::goods`).
+//! Authorization and the assignment of jobs to nodes are in `auction::goods`.
 
 mod avif;
-mod sandbox;
-mod transcode;
 mod decode_cost;
 mod resize;
+mod sandbox;
 mod store;
+mod transcode;
 
 pub use resize::PICTURE_MAX;
 pub use store::{Head, Store, kind};
 
 use serde::{Deserialize, Serialize};
 
-/// Largest film, bytes.
+/// Maximum size of an uploaded video in bytes.
 pub const FILM_MAX: u64 = 2 << 30;
 
-/// Why something can't be shown. The words are for its seller.
+/// Why an upload could not be processed. Shown to the seller.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{why}")]
 pub struct Failed {
-    /// In a word or two, from the table of `web/src/i18n`.
+    /// Reason code, translated by `web/src/i18n`.
     pub why: String,
-    /// Trying again is no use.
+    /// Whether the failure is permanent, so that a retry would not help.
     pub for_good: bool,
 }
 
 impl Failed {
-    fn for_good(why: &str) -> Failed {
+    fn permanent(why: &str) -> Failed {
         Failed {
             why: why.into(),
             for_good: true,
         }
     }
 
-    /// Our own trouble: another node, or a later hour, may have none.
-    fn for_now(why: impl std::fmt::Display) -> Failed {
-        tracing::warn!(%why, "a picture or film can't be made right now");
+    /// A failure of this node rather than of the file. It may succeed later or on another node. Logs the cause.
+    fn transient(why: impl std::fmt::Display) -> Failed {
+        tracing::warn!(%why, "media processing failed with a transient error");
         Failed {
             why: "trouble".into(),
             for_good: false,
@@ -56,95 +57,99 @@ impl Failed {
     }
 }
 
-/// What a page needs to show one.
+/// What a client needs to display a processed image or video.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shown {
-    /// Width and height of the largest.
+    /// Width of the largest rendition.
     pub w: u32,
-    /// See `w`.
+    /// Height of the largest rendition.
     pub h: u32,
-    /// Widths that there are: `wWIDTH.webp`. Of a film: of a picture of it.
+    /// Widths of the renditions, each stored as `wWIDTH.webp`. For a video, these are its poster's.
     pub sizes: Vec<u32>,
-    /// Some pixels of it, as a `data:` URL: to be seen until the rest is there.
+    /// A tiny placeholder image as a `data:` URL, shown while a rendition loads.
     pub blur: String,
-    /// Of a film: how long it is, ms. It is played by `index.m3u8`.
+    /// Duration of a video, which is played from `index.m3u8`. `None` for an image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub film_ms: Option<u64>,
 }
 
-/// What a file is, by its first bytes.
+/// The type of an upload, detected from its magic bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// JPEG, PNG, GIF or WebP.
     Picture,
-    /// MP4 and QuickTime, WebM and Matroska.
+    /// MP4, QuickTime, WebM or Matroska.
     Film,
 }
 
-/// Bytes that `sniff` wants to see.
+/// Number of leading bytes that [`sniff`] needs.
 pub const SNIFF: usize = 16;
 
-/// What a file is. None: nothing that is taken.
+/// Detects a file's type from its first bytes. `None` if the type is not supported.
 #[must_use]
 pub fn sniff(first: &[u8]) -> Option<Kind> {
     let is = |at: usize, magic: &[u8]| first.get(at..at + magic.len()) == Some(magic);
-    let picture =
+    let image =
         is(0, b"\xff\xd8\xff") || is(0, b"\x89PNG\r\n\x1a\n") || is(0, b"GIF8") || is(0, b"RIFF") && is(8, b"WEBP");
-    // Pictures of some phones are in the same boxes as films.
-    let still = [b"heic", b"heix", b"mif1", b"msf1", b"avif", b"avis"]
+    // HEIF and AVIF images use the same container format as MP4.
+    let heif = [b"heic", b"heix", b"mif1", b"msf1", b"avif", b"avis"]
         .iter()
         .any(|brand| is(8, *brand));
-    let film = is(4, b"ftyp") && !still || is(0, b"\x1a\x45\xdf\xa3");
-    if picture {
+    let video = is(4, b"ftyp") && !heif || is(0, b"\x1a\x45\xdf\xa3");
+    if image {
         Some(Kind::Picture)
     } else {
-        film.then_some(Kind::Film)
+        video.then_some(Kind::Film)
     }
 }
 
-/// Makes an upload fit to be shown, and stores it under its auction. `tell` hears how far it is, ppm.
+/// Converts a complete upload into renditions and stores them under its auction. `on_progress` receives the progress in
+/// parts per million.
 ///
 /// # Errors
-/// `Failed`.
+/// [`Failed`] says whether the file was rejected or the job can be retried.
 pub async fn work(
     store: &Store,
     upload: &str,
     auction: &str,
     kind: Kind,
-    tell: impl Fn(u32) + Send + Sync,
+    on_progress: impl Fn(u32) + Send + Sync,
 ) -> Result<Shown, Failed> {
-    let made = match kind {
+    let renditions = match kind {
         Kind::Picture => {
-            let bytes = store.whole(upload, PICTURE_MAX).await.map_err(Failed::for_now)?;
-            resize::make(bytes).await?
+            let bytes = store
+                .read_upload(upload, PICTURE_MAX)
+                .await
+                .map_err(Failed::transient)?;
+            resize::render(bytes).await?
         }
         Kind::Film => {
-            let dir = store.workbench().map_err(Failed::for_now)?;
+            let dir = store.scratch_dir().map_err(Failed::transient)?;
             store
-                .copy(upload, &dir.path().join("in"))
+                .download(upload, &dir.path().join("in"))
                 .await
-                .map_err(Failed::for_now)?;
-            transcode::make(store, auction, upload, dir.path(), tell).await?
+                .map_err(Failed::transient)?;
+            transcode::to_hls(store, auction, upload, dir.path(), on_progress).await?
         }
     };
-    for (name, bytes) in made.files {
+    for (name, bytes) in renditions.files {
         store
             .put(auction, upload, &name, bytes)
             .await
-            .map_err(Failed::for_now)?;
+            .map_err(Failed::transient)?;
     }
-    if let Some(plain) = made.plain {
-        avif::later(store, auction, upload, plain);
+    if let Some(avif_input) = renditions.avif_input {
+        avif::spawn_encode(store, auction, upload, avif_input);
     }
-    Ok(made.shown)
+    Ok(renditions.info)
 }
 
-/// Files that were made, and what a page needs to know of them.
-struct Made {
+/// Image renditions to be stored, by file name, and their description.
+struct Renditions {
     files: Vec<(String, bytes::Bytes)>,
-    /// What more may be made of it.
-    plain: Option<avif::Plain>,
-    shown: Shown,
+    /// Input for the background AVIF encoding, if the image qualifies.
+    avif_input: Option<avif::AvifInput>,
+    info: Shown,
 }
 
 #[cfg(test)]

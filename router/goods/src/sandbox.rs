@@ -1,12 +1,11 @@
-//! Where ffmpeg runs: one process that sees the system's programs, one folder, and nothing else.
+//! The sandbox for ffmpeg and ffprobe: a single process that sees only the system's binaries and one working directory.
 //!
-//! `bwrap` (bubblewrap) gives it namespaces of its own, so there is no network and no other process, and a file system with only what is named
-//! here, of which it can write its folder and nothing beside. `prlimit` bounds its memory, its work and its files. Bounds like those are for each
-//! process, and it can't make another (`filter`): so they bound all that runs in there. What it leaves in its folder is weighed from outside. It ends
-//! with this process.
+//! `bwrap` (bubblewrap) gives it its own namespaces, so it has no network and sees no other process. Only the working
+//! directory is writable. `prlimit` limits memory, CPU time and files. These limits are per process, so the `seccomp`
+//! filter forbids creating more processes. Disk usage is measured from outside. The sandbox dies with its parent.
 //!
-//! **Whose fault it is** decides what its seller is told. Memory, work and files are as much as a file asks for, on any machine: more than its bounds
-//! is `too_large`, for good. Time by the clock is the machine's: who has had too little of it is tried again.
+//! Failures are classified by their cause. Memory, CPU time and output size depend on the file, so exceeding them is a
+//! permanent `too_large`. Wall-clock time depends on the machine's load, so a timeout is transient.
 
 mod seccomp;
 
@@ -26,20 +25,20 @@ use tokio::{
     task, time,
 };
 
-/// Largest file that comes out of a cage.
+/// Maximum size of one output file.
 const FILE_MAX: u64 = 64 << 20;
-/// Files that it may have open: each takes memory of the kernel's, a pipe up to a megabyte.
+/// Maximum number of open files. Each takes kernel memory, up to 1 MiB for a pipe.
 const OPEN_MAX: u64 = 64;
-/// Longest words of a program that failed, and longest line of one that works.
-const WORDS: u64 = 4_096;
-/// Between two looks at what lies in its folder, and what each name in there weighs at least.
-const WEIGHED: Duration = Duration::from_millis(500);
-const NAME: u64 = 4_096;
-/// What is left free of a disk, bytes. The log of bids may lie there, too: it takes none while less than half of this is free
+/// Most bytes kept of stderr, and of one line of stdout.
+const OUTPUT_BYTES_MAX: u64 = 4_096;
+/// How often disk usage is measured, and the fixed cost charged for each directory entry.
+const USAGE_POLL_INTERVAL: Duration = Duration::from_millis(500);
+const ENTRY_COST_BYTES: u64 = 4_096;
+/// Free disk space to preserve. The WAL may share the disk, and stops accepting bids below half of this
 /// (`log.low_water_bytes`).
-const FREE: u64 = 512 << 20;
-/// What it sees of the system, if that is there: programs, their libraries, and where those are found.
-const SEEN: [&str; 6] = [
+const MIN_FREE_BYTES: u64 = 512 << 20;
+/// Host paths mounted read-only if they exist: binaries, libraries and the files that locate them.
+const READ_ONLY_MOUNTS: [&str; 6] = [
     "/usr",
     "/lib",
     "/lib64",
@@ -48,52 +47,53 @@ const SEEN: [&str; 6] = [
     "/etc/ld.so.cache",
 ];
 
-/// What a program may take, with all its threads.
+/// Resource limits of a sandboxed process, shared by all its threads.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Bounds {
-    /// Seconds of processors.
-    pub(crate) work_s: u64,
-    /// Until it is done, by the clock.
-    pub(crate) longest: Duration,
-    /// Without a word. One that fails to get memory may wait for itself, for ever and at rest.
-    pub(crate) silent: Duration,
-    /// Address space, bytes. Its libraries alone are a quarter of a gigabyte.
+pub(crate) struct ResourceLimits {
+    /// CPU time.
+    pub(crate) cpu_s: u64,
+    /// Wall-clock time.
+    pub(crate) timeout: Duration,
+    /// Longest time without output. A process that fails to allocate can deadlock without using CPU.
+    pub(crate) idle_timeout: Duration,
+    /// Address space in bytes. ffmpeg's libraries alone map about 250 MB.
     pub(crate) memory: u64,
-    /// All that it leaves in its folder, bytes.
-    pub(crate) folder: u64,
+    /// Bytes that it may add to its working directory.
+    pub(crate) disk_bytes: u64,
 }
 
-impl Bounds {
-    pub(crate) const fn of(work_s: u64) -> Bounds {
-        Bounds {
-            work_s,
-            longest: Duration::from_secs(2 * work_s),
-            silent: Duration::from_secs(300),
+impl ResourceLimits {
+    pub(crate) const fn with_cpu_s(cpu_s: u64) -> ResourceLimits {
+        ResourceLimits {
+            cpu_s,
+            timeout: Duration::from_secs(2 * cpu_s),
+            idle_timeout: Duration::from_secs(300),
             memory: 3 << 30,
-            folder: 1 << 30,
+            disk_bytes: 1 << 30,
         }
     }
 }
 
-/// What starts a program that sees the folder `dir` as `/work`, and little else.
-fn caged(dir: &Path, bounds: Bounds, program: &str, args: &[String]) -> io::Result<Command> {
-    // Of what a child is given only its input is sure to get there: a shell puts it where `bwrap` looks for it. The program itself hears nothing.
-    let (filter, mut to) = io::pipe()?;
-    to.write_all(&seccomp::program())?;
+/// Builds the command that runs `program` in the sandbox, with `dir` mounted at `/work`.
+fn sandbox_command(dir: &Path, limits: ResourceLimits, program: &str, args: &[String]) -> io::Result<Command> {
+    // Stdin is the only descriptor that can be reliably passed to the child. The shell moves it to fd 3, where `bwrap`
+    // reads the seccomp filter, and gives the program /dev/null instead.
+    let (filter, mut writer) = io::pipe()?;
+    writer.write_all(&seccomp::program())?;
     let mut command = Command::new("sh");
     command
         .args(["-c", "exec \"$@\" 3<&0 </dev/null", "sh", "prlimit"])
         .args([
-            format!("--as={}", bounds.memory),
+            format!("--as={}", limits.memory),
             format!("--fsize={FILE_MAX}"),
-            format!("--cpu={}", bounds.work_s),
+            format!("--cpu={}", limits.cpu_s),
             format!("--nofile={OPEN_MAX}"),
             "--core=0".into(),
         ])
         .args(["nice", "-n", "10", "bwrap", "--seccomp", "3"])
         .args(["--unshare-all", "--die-with-parent", "--new-session"])
         .args(["--clearenv", "--cap-drop", "ALL"]);
-    for path in SEEN {
+    for path in READ_ONLY_MOUNTS {
         command.args(["--ro-bind-try", path, path]);
     }
     command
@@ -102,7 +102,7 @@ fn caged(dir: &Path, bounds: Bounds, program: &str, args: &[String]) -> io::Resu
         .args(["/work", "--ro-bind-try"])
         .arg(dir.join("in"))
         .arg("/work/in")
-        // Both lie in memory, and may grow to half of the machine's.
+        // Both are tmpfs mounts, which could otherwise grow to half of the machine's memory.
         .args(["--remount-ro", "/dev", "--remount-ro", "/"])
         .args(["--chdir", "/work", "--setenv", "PATH", "/usr/bin:/bin", "--", program])
         .args(args)
@@ -113,167 +113,183 @@ fn caged(dir: &Path, bounds: Bounds, program: &str, args: &[String]) -> io::Resu
     Ok(command)
 }
 
-/// What lies in a folder, bytes on its disk; counted up to `most`, or a little more.
-fn weigh(folder: PathBuf, most: u64) -> u64 {
-    let (mut folders, mut sum) = (vec![folder], 0);
-    while let Some(folder) = folders.pop() {
-        // One that can't be looked into hides something.
-        let Ok(entries) = std::fs::read_dir(folder) else {
+/// Disk usage of a directory tree in bytes. Stops counting once it exceeds `limit`.
+fn disk_usage_blocking(root: PathBuf, limit: u64) -> u64 {
+    let (mut dirs, mut sum) = (vec![root], 0);
+    while let Some(dir) = dirs.pop() {
+        // An unreadable directory could hide any amount of data.
+        let Ok(entries) = std::fs::read_dir(dir) else {
             return u64::MAX;
         };
         for entry in entries.flatten() {
-            let Ok(is) = entry.metadata() else { continue };
-            sum += NAME + is.blocks() * 512;
-            if sum > most {
+            let Ok(metadata) = entry.metadata() else { continue };
+            sum += ENTRY_COST_BYTES + metadata.blocks() * 512;
+            if sum > limit {
                 return sum;
             }
-            if is.is_dir() {
-                folders.push(entry.path());
+            if metadata.is_dir() {
+                dirs.push(entry.path());
             }
         }
     }
     sum
 }
 
-async fn weight(dir: &Path, most: u64) -> u64 {
+async fn disk_usage(dir: &Path, limit: u64) -> u64 {
     let dir = dir.to_owned();
-    task::spawn_blocking(move || weigh(dir, most)).await.unwrap_or(u64::MAX)
+    task::spawn_blocking(move || disk_usage_blocking(dir, limit))
+        .await
+        .unwrap_or(u64::MAX)
 }
 
-/// Fails if a folder's disk can't take so many bytes more.
-pub(crate) fn has_room(folder: &Path, more: u64) -> io::Result<()> {
-    let disk = rustix::fs::statvfs(folder)?;
-    if disk.f_bavail.saturating_mul(disk.f_frsize) < FREE.saturating_add(more) {
-        return Err(io::Error::other("the disk is full"));
+/// Fails unless the disk holding `dir` can take `extra_bytes` and still have `MIN_FREE_BYTES` free.
+pub(crate) fn check_free_space(dir: &Path, extra_bytes: u64) -> io::Result<()> {
+    let disk = rustix::fs::statvfs(dir)?;
+    if disk.f_bavail.saturating_mul(disk.f_frsize) < MIN_FREE_BYTES.saturating_add(extra_bytes) {
+        return Err(io::Error::other("not enough free disk space"));
     }
     Ok(())
 }
 
-/// Fails if there is more in a folder than `most` bytes, or no room left around it.
-async fn fits(dir: &Path, most: u64) -> Result<(), Failed> {
-    if weight(dir, most).await > most {
-        return Err(Failed::for_good("too_large"));
+/// Fails if `dir` uses more than `limit` bytes or its disk is nearly full.
+async fn check_disk_usage(dir: &Path, limit: u64) -> Result<(), Failed> {
+    if disk_usage(dir, limit).await > limit {
+        return Err(Failed::permanent("too_large"));
     }
-    has_room(dir, 0).map_err(Failed::for_now)
+    check_free_space(dir, 0).map_err(Failed::transient)
 }
 
-/// Hears what a program says until it ends, line by line, long ones in parts: files have names and tags of any length, and it may repeat them.
-async fn hear(out: impl AsyncRead + Unpin, silent: Duration, mut line: impl FnMut(&str)) -> Result<(), Failed> {
-    let (mut out, mut said) = (BufReader::new(out), Vec::new());
+/// Reads stdout to its end, line by line. Long lines are split, because the program may echo file metadata of any
+/// length.
+async fn read_lines(
+    out: impl AsyncRead + Unpin,
+    idle_timeout: Duration,
+    mut on_line: impl FnMut(&str),
+) -> Result<(), Failed> {
+    let (mut out, mut buffer) = (BufReader::new(out), Vec::new());
     loop {
-        let heard = time::timeout(silent, (&mut out).take(WORDS).read_until(b'\n', &mut said)).await;
-        match heard {
-            Ok(Ok(1..)) => line(String::from_utf8_lossy(&said).trim_end_matches('\n')),
+        let read = time::timeout(
+            idle_timeout,
+            (&mut out).take(OUTPUT_BYTES_MAX).read_until(b'\n', &mut buffer),
+        )
+        .await;
+        match read {
+            Ok(Ok(1..)) => on_line(String::from_utf8_lossy(&buffer).trim_end_matches('\n')),
             Ok(_) => return Ok(()),
-            Err(_) => return Err(Failed::for_good("damaged")),
+            Err(_) => return Err(Failed::permanent("damaged")),
         }
-        said.clear();
+        buffer.clear();
     }
 }
 
-/// What it complains of. The first words are worth most; the rest is read so that it needn't wait to be heard.
-async fn complaints(mut err: impl AsyncRead + Unpin) -> Result<String, Failed> {
-    let mut words = Vec::new();
-    let heard = (&mut err).take(WORDS).read_to_end(&mut words).await;
-    heard.map_err(Failed::for_now)?;
+/// Returns the start of stderr. The rest is drained so that the program never blocks on the pipe.
+async fn read_stderr(mut err: impl AsyncRead + Unpin) -> Result<String, Failed> {
+    let mut stderr = Vec::new();
+    let read = (&mut err).take(OUTPUT_BYTES_MAX).read_to_end(&mut stderr).await;
+    read.map_err(Failed::transient)?;
     let rest = tokio::io::copy(&mut err, &mut tokio::io::sink()).await;
-    rest.map_err(Failed::for_now)?;
-    Ok(String::from_utf8_lossy(&words).into_owned())
+    rest.map_err(Failed::transient)?;
+    Ok(String::from_utf8_lossy(&stderr).into_owned())
 }
 
-/// Why a program failed.
-fn why(program: &str, status: ExitStatus, words: String) -> Failed {
-    // Who builds the cage speaks first, and says who it is.
-    let builders = ["sh:", "prlimit:", "nice:", "bwrap:"];
-    if builders.iter().any(|name| words.starts_with(name)) {
-        return Failed::for_now(words);
+/// Classifies a failed run as transient or permanent.
+fn classify_failure(program: &str, status: ExitStatus, stderr: String) -> Failed {
+    // The tools that set up the sandbox write first, and prefix their errors with their name.
+    let launchers = ["sh:", "prlimit:", "nice:", "bwrap:"];
+    if launchers.iter().any(|name| stderr.starts_with(name)) {
+        return Failed::transient(stderr);
     }
-    // Who stops a node stops all that it runs.
+    // The sandbox itself was killed, as happens when the node shuts down.
     if status.code().is_none() {
-        return Failed::for_now(format!("{program} was stopped: {status}"));
+        return Failed::transient(format!("{program} was killed: {status}"));
     }
-    tracing::debug!(%status, words, "{program} can't read a file");
-    // By a signal, as `bwrap` tells it: too much work (or a machine without memory), too large a file.
-    let past = [libc::SIGKILL, libc::SIGXFSZ].map(|signal| Some(128 + signal));
-    let is_past = past.contains(&status.code()) || words.contains("allocate memory");
-    Failed::for_good(if is_past { "too_large" } else { "damaged" })
+    tracing::debug!(%status, stderr, "{program} rejected the file");
+    // `bwrap` exits with 128 + signal. SIGKILL means the CPU limit (or the OOM killer), SIGXFSZ the file size limit.
+    let limit_codes = [libc::SIGKILL, libc::SIGXFSZ].map(|signal| Some(128 + signal));
+    let exceeded_limit = limit_codes.contains(&status.code()) || stderr.contains("allocate memory");
+    Failed::permanent(if exceeded_limit { "too_large" } else { "damaged" })
 }
 
-/// Runs a program in the folder `dir`, which it sees as `/work`; its file `in` can only be read. `line` hears what it says, line by line.
+/// Runs `program` in the sandbox with `dir` mounted at `/work`, where the file `in` is read-only. `on_line` receives
+/// each line of stdout.
 pub(crate) async fn run(
     dir: &Path,
-    bounds: Bounds,
+    limits: ResourceLimits,
     program: &str,
     args: &[String],
-    line: impl FnMut(&str),
+    on_line: impl FnMut(&str),
 ) -> Result<(), Failed> {
-    let most = weight(dir, u64::MAX).await.saturating_add(bounds.folder);
-    let child = caged(dir, bounds, program, args).and_then(|mut command| command.spawn());
-    let mut child = child.map_err(|error| Failed::for_now(format!("no cage: {error}")))?;
+    let limit = disk_usage(dir, u64::MAX).await.saturating_add(limits.disk_bytes);
+    let child = sandbox_command(dir, limits, program, args).and_then(|mut command| command.spawn());
+    let mut child = child.map_err(|error| Failed::transient(format!("cannot start the sandbox: {error}")))?;
     let (Some(out), Some(err)) = (child.stdout.take(), child.stderr.take()) else {
-        return Err(Failed::for_now("a cage without a sound"));
+        return Err(Failed::transient("the sandbox has no stdout or stderr pipe"));
     };
-    let ended = async {
-        let status = async { child.wait().await.map_err(Failed::for_now) };
-        tokio::try_join!(hear(out, bounds.silent, line), complaints(err), status)
+    let finished = async {
+        let status = async { child.wait().await.map_err(Failed::transient) };
+        tokio::try_join!(read_lines(out, limits.idle_timeout, on_line), read_stderr(err), status)
     };
-    let overfull = async {
+    let disk_watchdog = async {
         loop {
-            if let Err(failed) = fits(dir, most).await {
+            if let Err(failed) = check_disk_usage(dir, limit).await {
                 return failed;
             }
-            time::sleep(WEIGHED).await;
+            time::sleep(USAGE_POLL_INTERVAL).await;
         }
     };
-    let ended = tokio::select! {
-        ended = ended => ended,
-        failed = overfull => Err(failed),
-        () = time::sleep(bounds.longest) => Err(Failed::for_now(format!("{program} has had {:?}", bounds.longest))),
+    let finished = tokio::select! {
+        finished = finished => finished,
+        failed = disk_watchdog => Err(failed),
+        () = time::sleep(limits.timeout) => Err(Failed::transient(format!("{program} timed out after {:?}", limits.timeout))),
     };
-    let ((), words, status) = match ended {
-        Ok(ended) => ended,
+    let ((), stderr, status) = match finished {
+        Ok(finished) => finished,
         Err(failed) => {
-            // Its folder is about to be deleted.
+            // Wait for it to exit, because the caller deletes its directory next.
             let _ = child.kill().await;
             return Err(failed);
         }
     };
-    // Where a disk is full ffmpeg leaves files that are cut off, and may call that a success.
-    fits(dir, most).await?;
+    // On a full disk ffmpeg may truncate its output and still exit with 0.
+    check_disk_usage(dir, limit).await?;
     if !status.success() {
-        return Err(why(program, status, words));
+        return Err(classify_failure(program, status, stderr));
     }
     Ok(())
 }
 
-/// A file that was made in there. Whoever took over its maker may have left something else: a link to a file of ours, or what never ends.
-pub(crate) async fn brought(file: &Path) -> Result<Bytes, Failed> {
-    let damaged = |_| Failed::for_good("damaged");
-    let is = tokio::fs::symlink_metadata(file).await.map_err(damaged)?;
-    if !is.is_file() || is.len() > FILE_MAX {
-        return Err(Failed::for_good("damaged"));
+/// Reads a file written by the sandbox. Accepts only regular files of bounded size, because a compromised process could
+/// have left a symlink to a host file or an endless device.
+pub(crate) async fn read_output(file: &Path) -> Result<Bytes, Failed> {
+    let damaged = |_| Failed::permanent("damaged");
+    let metadata = tokio::fs::symlink_metadata(file).await.map_err(damaged)?;
+    if !metadata.is_file() || metadata.len() > FILE_MAX {
+        return Err(Failed::permanent("damaged"));
     }
-    tokio::fs::read(file).await.map(Bytes::from).map_err(Failed::for_now)
+    tokio::fs::read(file).await.map(Bytes::from).map_err(Failed::transient)
 }
 
-/// Fails if this machine has no ffmpeg, or no cage for it. Where it has, that is looked at once.
+/// Checks that ffmpeg runs in the sandbox on this machine. Success is cached.
 pub(crate) async fn ready() -> Result<(), String> {
     static READY: AtomicBool = AtomicBool::new(false);
     if READY.load(Ordering::Relaxed) {
         return Ok(());
     }
-    let bounds = Bounds::of(10);
-    let tried = async {
+    let limits = ResourceLimits::with_cpu_s(10);
+    let probe = async {
         let dir = tempfile::tempdir()?;
         let version = ["-version".to_owned()];
-        caged(dir.path(), bounds, "ffmpeg", &version)?.output().await
+        sandbox_command(dir.path(), limits, "ffmpeg", &version)?.output().await
     };
-    let ran = match time::timeout(bounds.longest, tried).await {
-        Ok(ran) => ran.map_err(|error| format!("no cage: {error}"))?,
-        Err(late) => return Err(format!("no cage: {late}")),
+    let output = match time::timeout(limits.timeout, probe).await {
+        Ok(output) => output.map_err(|error| format!("cannot start the sandbox: {error}"))?,
+        Err(elapsed) => return Err(format!("cannot start the sandbox: {elapsed}")),
     };
-    if !ran.status.success() {
-        return Err(format!("no ffmpeg in a cage: {}", String::from_utf8_lossy(&ran.stderr)));
+    if !output.status.success() {
+        return Err(format!(
+            "cannot run ffmpeg in the sandbox: {}",
+            String::from_utf8_lossy(&output.stderr)
+        ));
     }
     READY.store(true, Ordering::Relaxed);
     Ok(())

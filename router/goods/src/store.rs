@@ -1,6 +1,6 @@
-//! Where uploads and what is made of them lie: a folder, or a bucket.
+//! Object storage for uploads and their renditions, in a local directory or a bucket.
 
-use crate::sandbox::has_room;
+use crate::sandbox::check_free_space;
 use bytes::{Bytes, BytesMut};
 use futures_util::{
     Stream, StreamExt, TryStreamExt,
@@ -20,88 +20,91 @@ use std::{
 use tempfile::TempDir;
 use tokio::io::AsyncWriteExt;
 
-/// Pieces of an upload as they are kept, bytes: what is lost with a broken connection is less.
-const PIECE: usize = 4 << 20;
-/// Pieces of an upload that are written at a time: a disk that has one only rests while the next one comes.
-const WRITTEN: usize = 2;
-/// How long a store may take for a word. (For a file it has as long as its client gives it.)
-const PATIENCE: Duration = Duration::from_secs(5);
-/// What the store says.
+/// Size of a stored upload chunk. A broken connection loses less than one chunk.
+const CHUNK_BYTES: usize = 4 << 20;
+/// Chunks written concurrently, so that the disk stays busy while the next chunk arrives.
+const CONCURRENT_WRITES: usize = 2;
+/// Timeout for small requests. Bulk transfers use the store client's own timeout.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Result of an object store operation.
 type Result<T> = object_store::Result<T>;
 
-/// An answer in time, or an error: one that hangs must not keep whoever asked.
-async fn soon<T>(asked: impl Future<Output = Result<T>>) -> Result<T> {
-    let late = |_| object_store::Error::Generic {
+/// Applies `REQUEST_TIMEOUT`, so that a hung store does not block the caller.
+async fn with_timeout<T>(request: impl Future<Output = Result<T>>) -> Result<T> {
+    let timed_out = |_| object_store::Error::Generic {
         store: "items",
-        source: "no answer in time".into(),
+        source: "request timed out".into(),
     };
-    tokio::time::timeout(PATIENCE, asked).await.map_err(late)?
+    tokio::time::timeout(REQUEST_TIMEOUT, request)
+        .await
+        .map_err(timed_out)?
 }
 
-/// What comes next of a body, at most `room` bytes: a whole piece, unless it ends before. Nothing: it has ended.
-async fn next_piece<E>(
+/// Reads the next chunk of a request body, up to `max_bytes`. It is short if the body ends or fails, and empty after
+/// that.
+async fn next_chunk<E>(
     body: &mut (impl Stream<Item = std::result::Result<Bytes, E>> + Unpin),
-    room: u64,
+    max_bytes: u64,
 ) -> Vec<Bytes> {
-    let (mut piece, mut left) = (Vec::new(), usize::try_from(room).unwrap_or(usize::MAX));
+    let (mut chunk, mut left) = (Vec::new(), usize::try_from(max_bytes).unwrap_or(usize::MAX));
     let mut length = 0;
-    while left > 0 && length < PIECE {
-        let Some(Ok(mut more)) = body.next().await else { break };
-        more.truncate(left);
-        (length, left) = (length + more.len(), left - more.len());
-        if !more.is_empty() {
-            piece.push(more);
+    while left > 0 && length < CHUNK_BYTES {
+        let Some(Ok(mut data)) = body.next().await else { break };
+        data.truncate(left);
+        (length, left) = (length + data.len(), left - data.len());
+        if !data.is_empty() {
+            chunk.push(data);
         }
     }
-    piece
+    chunk
 }
 
-/// What an upload is to be.
+/// Metadata of an upload, stored as JSON when it is created.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
-    /// Of which auction.
+    /// The auction it belongs to.
     pub auction: String,
-    /// Whose.
+    /// The user who created it.
     pub owner: String,
-    /// What its file is called.
+    /// The client's file name.
     pub name: String,
-    /// All that its client said of it, as it was said.
+    /// The tus `Upload-Metadata` header, verbatim.
     pub metadata: Option<String>,
-    /// All of it, bytes.
+    /// Total length in bytes.
     pub bytes: u64,
-    /// Unix ms.
+    /// Creation time in Unix milliseconds.
     pub since_ms: u64,
 }
 
-/// A piece of an upload.
-struct Piece {
+/// A stored chunk of an upload.
+struct Chunk {
     path: Path,
-    /// What of its file is read: those before it may have its beginning, too.
+    /// The byte range of the object to read. Earlier chunks may already cover its start.
     part: Range<u64>,
-    /// How much of the upload is here with it, bytes.
+    /// The upload's offset after this chunk.
     end: u64,
 }
 
-/// Whether so many bytes more may be put.
-type Room = Arc<dyn Fn(u64) -> bool + Send + Sync>;
+/// Returns whether there is free space for this many more bytes.
+type SpaceCheck = Arc<dyn Fn(u64) -> bool + Send + Sync>;
 
-/// One place for all of it. Cheap to clone.
+/// The store of uploads and renditions. Cheap to clone.
 #[derive(Clone)]
 pub struct Store {
     objects: Arc<dyn ObjectStore>,
     prefix: Path,
     signer: Option<Arc<dyn Signer>>,
-    /// The origin of what `signer` signs, once it did.
+    /// Origin of the presigned URLs, known after the first is signed.
     bucket: Arc<OnceLock<String>>,
     shared: bool,
-    room: Option<Room>,
-    /// Where films lie while they are made.
-    workshop: Arc<std::path::Path>,
+    space_check: Option<SpaceCheck>,
+    /// Parent of the temporary directories used for processing.
+    scratch_root: Arc<std::path::Path>,
 }
 
 impl Store {
-    /// A store, and the path in it under which all lies. `signer`: browsers may send pieces there themselves. `shared`: all nodes have
-    /// this one.
+    /// Creates a store that keeps everything under `prefix`. With a `signer`, browsers can upload chunks directly
+    /// through presigned URLs. `shared` says whether all nodes use the same store.
     #[must_use]
     pub fn new(objects: Arc<dyn ObjectStore>, prefix: Path, signer: Option<Arc<dyn Signer>>, shared: bool) -> Store {
         Store {
@@ -110,56 +113,57 @@ impl Store {
             signer,
             bucket: Arc::default(),
             shared,
-            room: None,
-            workshop: std::env::temp_dir().into(),
+            space_check: None,
+            scratch_root: std::env::temp_dir().into(),
         }
     }
 
-    /// The same, where a disk may be too full for an upload.
+    /// Adds a free-space check for uploads, for a store on a local disk.
     #[must_use]
-    pub fn with_room(self, room: impl Fn(u64) -> bool + Send + Sync + 'static) -> Store {
-        let room: Option<Room> = Some(Arc::new(room));
-        Store { room, ..self }
+    pub fn with_room(self, space_check: impl Fn(u64) -> bool + Send + Sync + 'static) -> Store {
+        let space_check: Option<SpaceCheck> = Some(Arc::new(space_check));
+        Store { space_check, ..self }
     }
 
-    /// The same, with a folder for what is being made, instead of the system's: that may lie in memory. It is emptied of what a crash has left.
+    /// Sets the directory for temporary files, instead of the system's, which may be in memory. Deletes any files that
+    /// a crash left there.
     ///
     /// # Errors
-    /// What the disk says.
-    pub fn with_workshop(self, folder: &std::path::Path) -> io::Result<Store> {
-        if let Err(why) = std::fs::remove_dir_all(folder)
-            && why.kind() != io::ErrorKind::NotFound
+    /// Fails if the directory cannot be created.
+    pub fn with_workshop(self, dir: &std::path::Path) -> io::Result<Store> {
+        if let Err(error) = std::fs::remove_dir_all(dir)
+            && error.kind() != io::ErrorKind::NotFound
         {
-            tracing::warn!(folder = %folder.display(), %why, "what a crash has left there stays");
+            tracing::warn!(dir = %dir.display(), %error, "cannot delete leftover temporary files");
         }
-        std::fs::create_dir_all(folder)?;
+        std::fs::create_dir_all(dir)?;
         Ok(Store {
-            workshop: folder.into(),
+            scratch_root: dir.into(),
             ..self
         })
     }
 
-    /// A new folder to make something in. It goes when it is let go.
-    pub(crate) fn workbench(&self) -> io::Result<TempDir> {
-        tempfile::tempdir_in(&self.workshop)
+    /// Creates a temporary directory that is deleted on drop.
+    pub(crate) fn scratch_dir(&self) -> io::Result<TempDir> {
+        tempfile::tempdir_in(&self.scratch_root)
     }
 
-    /// Whether there is room for so many bytes more of an upload.
+    /// Whether there is free space for `bytes` more of an upload.
     #[must_use]
     pub fn has_room(&self, bytes: u64) -> bool {
-        self.room.as_ref().is_none_or(|room| room(bytes))
+        self.space_check.as_ref().is_none_or(|space_check| space_check(bytes))
     }
 
-    /// Whether any node finds here what another has put.
+    /// Whether all nodes use this same store.
     #[must_use]
     pub fn is_shared(&self) -> bool {
         self.shared
     }
 
-    /// Asks for nothing.
+    /// Checks that the store is reachable, by looking up an object that does not exist.
     ///
     /// # Errors
-    /// What the store says when it can't be used.
+    /// Fails if the store does.
     pub async fn answers(&self) -> Result<()> {
         self.size("none", "none", "none").await.map(drop)
     }
@@ -168,106 +172,114 @@ impl Store {
         parts.iter().fold(self.prefix.clone(), |path, part| path.join(*part))
     }
 
-    // ---- uploads
+    // Uploads.
 
-    /// Begins an upload.
+    /// Creates an upload.
     ///
     /// # Errors
-    /// What the store says, as of all that follows.
+    /// Fails if the store does.
     pub async fn begin(&self, upload: &str, head: &Head) -> Result<()> {
         let text = serde_json::to_vec(head).unwrap_or_default();
         let path = self.path(&["uploads", upload, "head"]);
-        soon(self.objects.put(&path, PutPayload::from(text))).await.map(drop)
+        with_timeout(self.objects.put(&path, PutPayload::from(text)))
+            .await
+            .map(drop)
     }
 
-    /// What an upload is to be. None: there is none.
+    /// Reads an upload's metadata. `None` if there is no such upload.
     ///
     /// # Errors
-    /// What the store says.
+    /// Fails if the store does.
     pub async fn head(&self, upload: &str) -> Result<Option<Head>> {
-        match soon(self.objects.get(&self.path(&["uploads", upload, "head"]))).await {
+        match with_timeout(self.objects.get(&self.path(&["uploads", upload, "head"]))).await {
             Ok(found) => Ok(serde_json::from_slice(&found.bytes().await?).ok()),
             Err(object_store::Error::NotFound { .. }) => Ok(None),
             Err(error) => Err(error),
         }
     }
 
-    /// A name for a piece that begins there, and for no other: who waits for a connection that is long dead writes what came of it
-    /// when the same bytes have come again, and must not write over them.
-    fn piece(&self, upload: &str, from: u64) -> Path {
+    /// A unique path for a chunk that starts at `from`. The random suffix matters because the handler of a dead
+    /// connection may write its partial chunk after the client has resent those bytes, and must not overwrite them.
+    fn new_chunk_path(&self, upload: &str, from: u64) -> Path {
         let name = format!("{from:016x}-{:08x}", rand::random::<u32>());
         self.path(&["uploads", upload, &name])
     }
 
-    /// Pieces that are here, from the beginning on without a gap: of those that lie over each other the ones that reach farthest.
-    async fn pieces(&self, upload: &str) -> Result<Vec<Piece>> {
-        let folder = self.path(&["uploads", upload]);
-        let found: Vec<_> = soon(self.objects.list(Some(&folder)).try_collect()).await?;
-        let place = |meta: object_store::ObjectMeta| {
+    /// The chunks that form a contiguous prefix of the upload. Among overlapping chunks, picks the one that reaches
+    /// furthest.
+    async fn contiguous_chunks(&self, upload: &str) -> Result<Vec<Chunk>> {
+        let dir = self.path(&["uploads", upload]);
+        let found: Vec<_> = with_timeout(self.objects.list(Some(&dir)).try_collect()).await?;
+        let locate = |meta: object_store::ObjectMeta| {
             let (from, _) = meta.location.filename()?.split_once('-')?;
             let from = u64::from_str_radix(from, 16).ok()?;
             Some((from..from + meta.size, meta.location))
         };
-        let mut found: Vec<(Range<u64>, Path)> = found.into_iter().filter_map(place).collect();
-        found.sort_unstable_by_key(|(place, _)| place.start);
-        let (mut found, mut pieces, mut end) = (found.into_iter().peekable(), Vec::new(), 0);
+        let mut found: Vec<(Range<u64>, Path)> = found.into_iter().filter_map(locate).collect();
+        found.sort_unstable_by_key(|(span, _)| span.start);
+        let (mut found, mut chunks, mut end) = (found.into_iter().peekable(), Vec::new(), 0);
         loop {
-            let reached = std::iter::from_fn(|| found.next_if(|(place, _)| place.start <= end));
-            match reached.max_by_key(|(place, _)| place.end) {
-                Some((place, path)) if place.end > end => {
-                    let part = end - place.start..place.end - place.start;
-                    end = place.end;
-                    pieces.push(Piece { path, part, end });
+            let reachable = std::iter::from_fn(|| found.next_if(|(span, _)| span.start <= end));
+            match reachable.max_by_key(|(span, _)| span.end) {
+                Some((span, path)) if span.end > end => {
+                    let part = end - span.start..span.end - span.start;
+                    end = span.end;
+                    chunks.push(Chunk { path, part, end });
                 }
-                _ => return Ok(pieces),
+                _ => return Ok(chunks),
             }
         }
     }
 
-    /// How much of an upload is here, bytes.
+    /// Number of contiguous bytes received, which is where the upload resumes.
     ///
     /// # Errors
-    /// What the store says.
+    /// Fails if the store does.
     pub async fn offset(&self, upload: &str) -> Result<u64> {
-        Ok(self.pieces(upload).await?.last().map_or(0, |piece| piece.end))
+        Ok(self
+            .contiguous_chunks(upload)
+            .await?
+            .last()
+            .map_or(0, |chunk| chunk.end))
     }
 
-    /// Takes more of an upload from `offset` on, at most `room` bytes; how much is here then. What came before a connection broke is kept.
+    /// Stores up to `max_bytes` of `body` at `offset` and returns the new offset. If the connection breaks, the bytes
+    /// received so far are kept.
     ///
     /// # Errors
-    /// What the store says.
+    /// Fails if the store does.
     pub async fn take<E>(
         &self,
         upload: &str,
         offset: u64,
-        room: u64,
+        max_bytes: u64,
         body: impl Stream<Item = std::result::Result<Bytes, E>> + Unpin,
     ) -> Result<u64> {
-        let put = |(place, piece): (Range<u64>, Vec<Bytes>)| {
-            let path = self.piece(upload, place.start);
+        let put = |(span, chunk): (Range<u64>, Vec<Bytes>)| {
+            let path = self.new_chunk_path(upload, span.start);
             let objects = self.objects.clone();
             async move {
-                let put = objects.put(&path, PutPayload::from_iter(piece)).await;
-                put.map(|_| place.end)
+                let put = objects.put(&path, PutPayload::from_iter(chunk)).await;
+                put.map(|_| span.end)
             }
         };
-        let pieces = stream::unfold((body.fuse(), offset), move |(mut body, from)| async move {
-            let piece = next_piece(&mut body, offset + room - from).await;
-            let end = from + piece.iter().map(|bytes| bytes.len() as u64).sum::<u64>();
-            (end > from).then_some(((from..end, piece), (body, end)))
+        let chunks = stream::unfold((body.fuse(), offset), move |(mut body, from)| async move {
+            let chunk = next_chunk(&mut body, offset + max_bytes - from).await;
+            let end = from + chunk.iter().map(|bytes| bytes.len() as u64).sum::<u64>();
+            (end > from).then_some(((from..end, chunk), (body, end)))
         });
-        // While some are written the next one comes, and the disk doesn't wait for it.
-        let written = pieces.map(put).buffered(WRITTEN);
+        // Receive the next chunk while earlier ones are being written.
+        let written = chunks.map(put).buffered(CONCURRENT_WRITES);
         written.try_fold(offset, |_, end| future::ready(Ok(end))).await
     }
 
-    /// Where a browser may put a piece itself, for an hour. None: only through a node.
+    /// A presigned PUT URL for the chunk at `offset`, valid for an hour. `None` if the store has no signer.
     ///
     /// # Errors
-    /// What the store says.
+    /// Fails if the store does.
     pub async fn door(&self, upload: &str, offset: u64) -> Result<Option<String>> {
         let Some(signer) = &self.signer else { return Ok(None) };
-        let path = self.piece(upload, offset);
+        let path = self.new_chunk_path(upload, offset);
         let url = signer
             .signed_url("PUT".parse().unwrap_or_default(), &path, Duration::from_secs(3_600))
             .await?;
@@ -275,26 +287,26 @@ impl Store {
         Ok(Some(url.into()))
     }
 
-    /// The origin that such doors are at, as far as it is known: a page must be let speak to it. Known after the first door.
+    /// Origin of the presigned URLs, for the Content Security Policy. `None` until the first URL is signed.
     #[must_use]
     pub fn bucket(&self) -> Option<&str> {
         self.bucket.get().map(String::as_str)
     }
 
-    /// Its first bytes, as many as `sniff` wants to see.
+    /// The upload's first bytes, as many as [`crate::sniff`] needs.
     ///
     /// # Errors
-    /// What the store says.
+    /// Fails if the store does.
     pub async fn first(&self, upload: &str) -> Result<Bytes> {
-        self.whole(upload, crate::SNIFF as u64).await
+        self.read_upload(upload, crate::SNIFF as u64).await
     }
 
-    /// An upload as one, or its first `max` bytes.
-    pub(crate) async fn whole(&self, upload: &str, max: u64) -> Result<Bytes> {
-        let pieces = self.pieces(upload).await?;
-        let size = pieces.last().map_or(0, |piece| piece.end).min(max);
+    /// Reads an upload into memory, up to `max` bytes.
+    pub(crate) async fn read_upload(&self, upload: &str, max: u64) -> Result<Bytes> {
+        let chunks = self.contiguous_chunks(upload).await?;
+        let size = chunks.last().map_or(0, |chunk| chunk.end).min(max);
         let mut all = BytesMut::with_capacity(usize::try_from(size).unwrap_or_default());
-        for Piece { path, part, .. } in pieces {
+        for Chunk { path, part, .. } in chunks {
             let left = size - all.len() as u64;
             if left == 0 {
                 break;
@@ -305,57 +317,61 @@ impl Store {
         Ok(all.freeze())
     }
 
-    /// Writes an upload into a file.
-    pub(crate) async fn copy(&self, upload: &str, to: &std::path::Path) -> std::result::Result<(), String> {
+    /// Copies an upload to a local file.
+    pub(crate) async fn download(&self, upload: &str, to: &std::path::Path) -> std::result::Result<(), String> {
         let mut file = tokio::fs::File::create(to).await.map_err(|error| error.to_string())?;
-        let pieces = self.pieces(upload).await.map_err(|error| error.to_string())?;
-        has_room(to, pieces.last().map_or(0, |piece| piece.end)).map_err(|error| error.to_string())?;
-        for Piece { path, part, .. } in pieces {
+        let chunks = self
+            .contiguous_chunks(upload)
+            .await
+            .map_err(|error| error.to_string())?;
+        check_free_space(to, chunks.last().map_or(0, |chunk| chunk.end)).map_err(|error| error.to_string())?;
+        for Chunk { path, part, .. } in chunks {
             let options = GetOptions {
                 range: Some(GetRange::Bounded(part)),
                 ..GetOptions::default()
             };
             let found = self.objects.get_opts(&path, options).await;
             let mut bytes = found.map_err(|error| error.to_string())?.into_stream();
-            while let Some(some) = bytes.try_next().await.map_err(|error| error.to_string())? {
-                file.write_all(&some).await.map_err(|error| error.to_string())?;
+            while let Some(data) = bytes.try_next().await.map_err(|error| error.to_string())? {
+                file.write_all(&data).await.map_err(|error| error.to_string())?;
             }
         }
         file.flush().await.map_err(|error| error.to_string())
     }
 
-    /// Forgets what came of an upload, but not that it came: whoever missed the last answer asks for it. Goes with the next sweep.
+    /// Deletes an upload's chunks but keeps its metadata, for a client that missed the last response. The sweep of
+    /// stale uploads removes the rest.
     ///
     /// # Errors
-    /// What the store says.
+    /// Fails if the store does.
     pub async fn spent(&self, upload: &str) -> Result<()> {
-        for piece in self.pieces(upload).await? {
-            self.objects.delete(&piece.path).await?;
+        for chunk in self.contiguous_chunks(upload).await? {
+            self.objects.delete(&chunk.path).await?;
         }
         Ok(())
     }
 
-    /// Forgets an upload.
+    /// Deletes an upload entirely.
     ///
     /// # Errors
-    /// What the store says.
+    /// Fails if the store does.
     pub async fn end(&self, upload: &str) -> Result<()> {
-        self.clear(&["uploads", upload]).await
+        self.delete_prefix(&["uploads", upload]).await
     }
 
-    /// Uploads that nobody has gone on with since a moment (unix ms).
+    /// Lists the uploads that were last written before `before_ms` (Unix time).
     ///
     /// # Errors
-    /// What the store says.
+    /// Fails if the store does.
     pub async fn stale(&self, before_ms: u64) -> Result<Vec<String>> {
         let all = self.objects.list_with_delimiter(Some(&self.path(&["uploads"]))).await?;
         let mut stale = Vec::new();
-        for folder in all.common_prefixes {
-            let Some(upload) = folder.filename().map(str::to_owned) else {
+        for dir in all.common_prefixes {
+            let Some(upload) = dir.filename().map(str::to_owned) else {
                 continue;
             };
-            let pieces: Vec<_> = self.objects.list(Some(&folder)).try_collect().await?;
-            let newest = pieces.iter().map(|piece| piece.last_modified.timestamp_millis()).max();
+            let chunks: Vec<_> = self.objects.list(Some(&dir)).try_collect().await?;
+            let newest = chunks.iter().map(|chunk| chunk.last_modified.timestamp_millis()).max();
             if newest.is_some_and(|at| at.cast_unsigned() < before_ms) {
                 stale.push(upload);
             }
@@ -363,7 +379,7 @@ impl Store {
         Ok(stale)
     }
 
-    async fn clear(&self, parts: &[&str]) -> Result<()> {
+    async fn delete_prefix(&self, parts: &[&str]) -> Result<()> {
         let found: Vec<_> = self.objects.list(Some(&self.path(parts))).try_collect().await?;
         for meta in found {
             match self.objects.delete(&meta.location).await {
@@ -374,17 +390,17 @@ impl Store {
         Ok(())
     }
 
-    // ---- what is shown
+    // Renditions.
 
-    /// Puts a file of a picture or film.
+    /// Stores one file of an image or video.
     ///
     /// # Errors
-    /// What the store says.
-    pub async fn put(&self, auction: &str, good: &str, name: &str, bytes: Bytes) -> Result<()> {
+    /// Fails if the store does.
+    pub async fn put(&self, auction: &str, media_id: &str, name: &str, bytes: Bytes) -> Result<()> {
         let attributes: Attributes = [(Attribute::ContentType, kind(name))].into_iter().collect();
         let options = PutOptions::from(attributes);
-        let path = self.path(&["items", auction, good, name]);
-        // A folder keeps no attributes.
+        let path = self.path(&["items", auction, media_id, name]);
+        // The local file system backend does not support attributes.
         match self
             .objects
             .put_opts(&path, PutPayload::from_bytes(bytes.clone()), options)
@@ -397,26 +413,26 @@ impl Store {
         }
     }
 
-    /// Size of a file. None: there is none.
+    /// Size of a rendition file, or `None` if it does not exist.
     ///
     /// # Errors
-    /// What the store says.
-    pub async fn size(&self, auction: &str, good: &str, name: &str) -> Result<Option<u64>> {
-        match soon(self.objects.head(&self.path(&["items", auction, good, name]))).await {
+    /// Fails if the store does.
+    pub async fn size(&self, auction: &str, media_id: &str, name: &str) -> Result<Option<u64>> {
+        match with_timeout(self.objects.head(&self.path(&["items", auction, media_id, name]))).await {
             Ok(meta) => Ok(Some(meta.size)),
             Err(object_store::Error::NotFound { .. }) => Ok(None),
             Err(error) => Err(error),
         }
     }
 
-    /// A part of a file.
+    /// Streams a byte range of a rendition file.
     ///
     /// # Errors
-    /// What the store says.
+    /// Fails if the store does.
     pub async fn read(
         &self,
         auction: &str,
-        good: &str,
+        media_id: &str,
         name: &str,
         part: Range<u64>,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>> {
@@ -424,21 +440,21 @@ impl Store {
             range: Some(GetRange::Bounded(part)),
             ..GetOptions::default()
         };
-        let path = self.path(&["items", auction, good, name]);
-        let found = soon(self.objects.get_opts(&path, options)).await?;
+        let path = self.path(&["items", auction, media_id, name]);
+        let found = with_timeout(self.objects.get_opts(&path, options)).await?;
         Ok(found.into_stream().map_err(io::Error::other).boxed())
     }
 
-    /// Deletes all files of a picture or film.
+    /// Deletes all files of an image or video.
     ///
     /// # Errors
-    /// What the store says.
-    pub async fn drop(&self, auction: &str, good: &str) -> Result<()> {
-        self.clear(&["items", auction, good]).await
+    /// Fails if the store does.
+    pub async fn drop(&self, auction: &str, media_id: &str) -> Result<()> {
+        self.delete_prefix(&["items", auction, media_id]).await
     }
 }
 
-/// A file's media type.
+/// The MIME type for a file name.
 #[must_use]
 pub fn kind(name: &str) -> &'static str {
     match name.rsplit('.').next() {

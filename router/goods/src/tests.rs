@@ -1,4 +1,4 @@
-//! Real pictures and films.
+//! End-to-end tests with real images and videos.
 
 #![allow(clippy::unwrap_used)]
 
@@ -18,7 +18,7 @@ fn store(dir: &std::path::Path) -> Store {
     Store::new(Arc::new(objects), Path::default(), None, true)
 }
 
-/// A picture that is red at its top and blue below.
+/// An image whose top half is red and bottom half blue.
 fn photo(w: u32, h: u32, format: ImageFormat) -> Vec<u8> {
     let pixels = RgbImage::from_fn(w, h, |_, y| {
         if y < h / 2 { [200, 20, 20] } else { [20, 20, 200] }.into()
@@ -28,27 +28,27 @@ fn photo(w: u32, h: u32, format: ImageFormat) -> Vec<u8> {
     bytes.into_inner()
 }
 
-async fn send(store: &Store, upload: &str, bytes: Vec<u8>) {
+async fn upload_file(store: &Store, upload: &str, bytes: Vec<u8>) {
     let head = Head {
         auction: "lot".into(),
         owner: "sue".into(),
-        // It is told, and no path.
+        // The file name is metadata and is never used as a path.
         name: "../../a.jpg".into(),
         metadata: None,
         bytes: bytes.len() as u64,
         since_ms: 0,
     };
     store.begin(upload, &head).await.unwrap();
-    let room = bytes.len() as u64;
+    let length = bytes.len() as u64;
     let body = stream::iter([Ok::<_, ()>(Bytes::from(bytes))]);
-    assert_eq!(store.take(upload, 0, room, body).await.unwrap(), room);
+    assert_eq!(store.take(upload, 0, length, body).await.unwrap(), length);
 }
 
-async fn file(store: &Store, good: &str, name: &str) -> Vec<u8> {
+async fn file(store: &Store, media_id: &str, name: &str) -> Vec<u8> {
     use futures_util::TryStreamExt as _;
-    let size = store.size("lot", good, name).await.unwrap().unwrap();
+    let size = store.size("lot", media_id, name).await.unwrap().unwrap();
     let parts: Vec<Bytes> = store
-        .read("lot", good, name, 0..size)
+        .read("lot", media_id, name, 0..size)
         .await
         .unwrap()
         .try_collect()
@@ -58,11 +58,11 @@ async fn file(store: &Store, good: &str, name: &str) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn a_photo_is_made_upright_smaller_and_says_nothing_of_its_camera() {
+async fn a_photo_is_rotated_resized_and_stripped_of_exif() {
     let dir = tempfile::tempdir().unwrap();
     let store = store(dir.path());
-    let plain = photo(2_400, 1_600, ImageFormat::Jpeg);
-    // EXIF: turned by a quarter, and a word that must not get out.
+    let original = photo(2_400, 1_600, ImageFormat::Jpeg);
+    // EXIF with a 90° rotation and a camera name that must not leak.
     let exif = [
         &b"Exif\0\0MM\0\x2a\0\0\0\x08\0\x02"[..],
         b"\x01\x12\0\x03\0\0\0\x01\0\x06\0\0",
@@ -71,46 +71,46 @@ async fn a_photo_is_made_upright_smaller_and_says_nothing_of_its_camera() {
     ]
     .concat();
     let length = u16::try_from(exif.len() + 2).unwrap().to_be_bytes();
-    let turned = [&plain[..2], b"\xff\xe1", &length, &exif, &plain[2..]].concat();
-    send(&store, "a", turned).await;
-    let shown = work(&store, "a", "lot", Kind::Picture, |_| {}).await.unwrap();
+    let rotated = [&original[..2], b"\xff\xe1", &length, &exif, &original[2..]].concat();
+    upload_file(&store, "a", rotated).await;
+    let info = work(&store, "a", "lot", Kind::Picture, |_| {}).await.unwrap();
     assert_eq!(
-        (shown.w, shown.h, shown.sizes.as_slice()),
+        (info.w, info.h, info.sizes.as_slice()),
         (1_600, 2_400, &[320, 960, 1_600][..]),
         "upright"
     );
     assert!(
-        shown.blur.starts_with("data:image/webp;base64,") && shown.blur.len() < 600,
+        info.blur.starts_with("data:image/webp;base64,") && info.blur.len() < 600,
         "{}",
-        shown.blur
+        info.blur
     );
-    for width in shown.sizes {
+    for width in info.sizes {
         let bytes = file(&store, "a", &format!("w{width}.webp")).await;
         assert!(!bytes.windows(6).any(|part| part == b"SECRET"));
-        let picture = image::load_from_memory(&bytes).unwrap();
-        assert_eq!(picture.width(), width);
-        // What was the top is on the right now.
-        let right = picture.to_rgb8().get_pixel(width - 5, picture.height() / 2).0;
+        let decoded = image::load_from_memory(&bytes).unwrap();
+        assert_eq!(decoded.width(), width);
+        // The red top half is now on the right.
+        let right = decoded.to_rgb8().get_pixel(width - 5, decoded.height() / 2).0;
         assert!(right[0] > 150 && right[2] < 90, "{right:?}");
     }
 }
 
-/// Runs ffmpeg; what it gives out.
+/// Runs ffmpeg outside the sandbox and returns its stdout.
 fn ffmpeg(args: &[&str]) -> Vec<u8> {
-    let ran = Command::new("ffmpeg")
+    let result = Command::new("ffmpeg")
         .args(["-v", "error"])
         .args(args)
         .output()
         .unwrap();
-    assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
-    ran.stdout
+    assert!(result.status.success(), "{}", String::from_utf8_lossy(&result.stderr));
+    result.stdout
 }
 
 #[tokio::test]
-async fn a_picture_gets_smaller_once_it_can_be_seen_and_looks_the_same() {
+async fn avif_is_smaller_than_webp_and_looks_the_same() {
     let dir = tempfile::tempdir().unwrap();
     let store = store(dir.path());
-    let drawn = [
+    let source = [
         "-f",
         "lavfi",
         "-i",
@@ -123,37 +123,47 @@ async fn a_picture_gets_smaller_once_it_can_be_seen_and_looks_the_same() {
         "png",
         "-",
     ];
-    let drawn = Bytes::from(ffmpeg(&drawn));
-    let made = resize::make(drawn.clone()).await.unwrap();
-    for (name, bytes) in made.files {
+    let source = Bytes::from(ffmpeg(&source));
+    let renditions = resize::render(source.clone()).await.unwrap();
+    for (name, bytes) in renditions.files {
         store.put("lot", "a", &name, bytes).await.unwrap();
     }
-    avif::add(&store, "lot", "a", made.plain.unwrap()).await.unwrap();
+    avif::encode(&store, "lot", "a", renditions.avif_input.unwrap())
+        .await
+        .unwrap();
     for width in [1_200, 960, 320] {
         let webp = file(&store, "a", &format!("w{width}.webp")).await;
         let name = format!("w{width}.avif");
-        // A small one may be as small already.
+        // At a small size, AVIF may be no smaller than WebP.
         let Some(size) = store.size("lot", "a", &name).await.unwrap() else {
             assert!(width < 1_200);
             continue;
         };
         assert!(size < webp.len() as u64, "{width}: {size} bytes");
         let path = dir.path().join("items/lot/a").join(name);
-        let seen = ffmpeg(&["-i", path.to_str().unwrap(), "-f", "rawvideo", "-pix_fmt", "rgb24", "-"]);
+        let avif_pixels = ffmpeg(&["-i", path.to_str().unwrap(), "-f", "rawvideo", "-pix_fmt", "rgb24", "-"]);
         let webp = image::load_from_memory(&webp).unwrap().to_rgb8().into_raw();
-        assert_eq!(seen.len(), webp.len(), "{width}");
-        let off: u64 = seen.iter().zip(&webp).map(|(a, b)| u64::from(a.abs_diff(*b))).sum();
-        assert!(off < 6 * webp.len() as u64, "{width}: {off} in {}", webp.len());
+        assert_eq!(avif_pixels.len(), webp.len(), "{width}");
+        let total_diff: u64 = avif_pixels
+            .iter()
+            .zip(&webp)
+            .map(|(a, b)| u64::from(a.abs_diff(*b)))
+            .sum();
+        assert!(
+            total_diff < 6 * webp.len() as u64,
+            "{width}: {total_diff} in {}",
+            webp.len()
+        );
     }
-    // Whoever takes it away meanwhile has taken all of it away.
+    // An image that is deleted during encoding leaves no AVIF behind.
     store.drop("lot", "a").await.unwrap();
-    let again = resize::make(drawn).await.unwrap().plain.unwrap();
-    avif::add(&store, "lot", "a", again).await.unwrap();
+    let again = resize::render(source).await.unwrap().avif_input.unwrap();
+    avif::encode(&store, "lot", "a", again).await.unwrap();
     assert_eq!(store.size("lot", "a", "w1200.avif").await.unwrap(), None);
 }
 
 #[tokio::test]
-async fn an_upload_goes_on_where_it_broke_off() {
+async fn an_interrupted_upload_resumes() {
     let dir = tempfile::tempdir().unwrap();
     let store = store(dir.path());
     let all: Vec<u8> = (0..9_000_000_u32).map(|n| (n / 7) as u8).collect();
@@ -178,7 +188,7 @@ async fn an_upload_goes_on_where_it_broke_off() {
         5_000_000
     );
     assert_eq!(store.offset("u").await.unwrap(), 5_000_000);
-    // More than there is room for isn't taken.
+    // Bytes beyond the upload's length are discarded.
     let rest = [
         Ok::<_, ()>(Bytes::copy_from_slice(&all[5_000_000..])),
         Ok(Bytes::from_static(b"more")),
@@ -187,7 +197,7 @@ async fn an_upload_goes_on_where_it_broke_off() {
         store.take("u", 5_000_000, 4_000_000, stream::iter(rest)).await.unwrap(),
         9_000_000
     );
-    assert!(store.whole("u", u64::MAX).await.unwrap() == all);
+    assert!(store.read_upload("u", u64::MAX).await.unwrap() == all);
     assert!(store.stale(1).await.unwrap().is_empty());
     assert_eq!(store.stale(u64::MAX).await.unwrap(), ["u"]);
     store.end("u").await.unwrap();
@@ -195,7 +205,7 @@ async fn an_upload_goes_on_where_it_broke_off() {
 }
 
 #[tokio::test]
-async fn what_is_left_of_a_broken_upload_does_not_stop_it() {
+async fn an_upload_resumes_despite_missing_and_overlapping_chunks() {
     let dir = tempfile::tempdir().unwrap();
     let store = store(dir.path());
     let all: Vec<u8> = (0..16 << 20_u32).map(|n| (n / 7) as u8).collect();
@@ -204,9 +214,12 @@ async fn what_is_left_of_a_broken_upload_does_not_stop_it() {
             .chunks(each)
             .map(|part| Ok::<_, ()>(Bytes::copy_from_slice(part)))
     };
-    let room = all.len() as u64;
-    store.take("u", 0, room, stream::iter(parts(0, 1 << 20))).await.unwrap();
-    // Two pieces are written at a time: the second was lost, the third and the fourth weren't.
+    let length = all.len() as u64;
+    store
+        .take("u", 0, length, stream::iter(parts(0, 1 << 20)))
+        .await
+        .unwrap();
+    // Chunks are written concurrently, so the second can be lost while the third and fourth survive.
     let mut files = std::fs::read_dir(dir.path().join("uploads/u")).unwrap();
     let second = |file: &std::fs::DirEntry| {
         file.file_name()
@@ -216,18 +229,21 @@ async fn what_is_left_of_a_broken_upload_does_not_stop_it() {
     std::fs::remove_file(files.find_map(|file| file.ok().filter(second)).unwrap().path()).unwrap();
     assert_eq!(store.offset("u").await.unwrap(), 4 << 20);
     let rest = stream::iter(parts(4 << 20, 5 << 20));
-    assert_eq!(store.take("u", 4 << 20, room - (4 << 20), rest).await.unwrap(), room);
-    assert_eq!(store.offset("u").await.unwrap(), room);
-    // Whoever waited for the connection that broke writes what came of it, late: a part of what is here.
+    assert_eq!(
+        store.take("u", 4 << 20, length - (4 << 20), rest).await.unwrap(),
+        length
+    );
+    assert_eq!(store.offset("u").await.unwrap(), length);
+    // The broken connection's handler writes its partial chunk late, overlapping stored data.
     let late = stream::iter(parts(4 << 20, 1 << 20).take(1));
-    store.take("u", 4 << 20, room, late).await.unwrap();
-    assert_eq!(store.offset("u").await.unwrap(), room);
-    assert!(store.whole("u", u64::MAX).await.unwrap() == all);
+    store.take("u", 4 << 20, length, late).await.unwrap();
+    assert_eq!(store.offset("u").await.unwrap(), length);
+    assert!(store.read_upload("u", u64::MAX).await.unwrap() == all);
     assert_eq!(store.first("u").await.unwrap(), all[..SNIFF]);
 }
 
 #[tokio::test]
-async fn what_a_file_is_is_seen_however_small_its_pieces_are() {
+async fn magic_bytes_are_read_across_tiny_chunks() {
     let dir = tempfile::tempdir().unwrap();
     let store = store(dir.path());
     for at in 0..100 {
@@ -245,26 +261,30 @@ fn ftyp(rest: &[u8]) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_film_is_made_and_its_maker_reaches_nothing() {
-    assert_eq!(sandbox::ready().await, Ok(()), "ffmpeg and bubblewrap are there");
+async fn a_video_is_transcoded_in_an_isolated_sandbox() {
+    assert_eq!(
+        sandbox::ready().await,
+        Ok(()),
+        "ffmpeg and bubblewrap must be installed"
+    );
     let dir = tempfile::tempdir().unwrap();
     let store = store(dir.path());
-    let film = dir.path().join("film.mp4");
-    // With a cover and subtitles, as editors add them.
-    let drawn = "-f lavfi -i testsrc=s=1280x720:d=6 -f lavfi -i sine=d=6 -f lavfi -i color=d=0.04 -f srt -i";
-    let words = "data:,1\n00:00:00,000 --> 00:00:04,000\nSECRET\n";
-    let kept = "-map 0 -map 1 -map 2 -map 3 -pix_fmt yuv420p -c:v libx264 -preset ultrafast -c:v:1 png \
+    let video = dir.path().join("film.mp4");
+    // With cover art and subtitles, as video editors add them.
+    let source = "-f lavfi -i testsrc=s=1280x720:d=6 -f lavfi -i sine=d=6 -f lavfi -i color=d=0.04 -f srt -i";
+    let subtitles = "data:,1\n00:00:00,000 --> 00:00:04,000\nSECRET\n";
+    let output_args = "-map 0 -map 1 -map 2 -map 3 -pix_fmt yuv420p -c:v libx264 -preset ultrafast -c:v:1 png \
         -pix_fmt:v:1 rgb24 -disposition:v:1 attached_pic -c:s mov_text -metadata comment=SECRET";
-    let args = drawn.split(' ').chain([words]).chain(kept.split(' '));
-    ffmpeg(&args.chain([film.to_str().unwrap()]).collect::<Vec<_>>());
-    send(&store, "f", std::fs::read(&film).unwrap()).await;
+    let args = source.split(' ').chain([subtitles]).chain(output_args.split(' '));
+    ffmpeg(&args.chain([video.to_str().unwrap()]).collect::<Vec<_>>());
+    upload_file(&store, "f", std::fs::read(&video).unwrap()).await;
     let done = std::sync::atomic::AtomicU32::new(0);
-    let shown = work(&store, "f", "lot", Kind::Film, |ppm| {
+    let info = work(&store, "f", "lot", Kind::Film, |ppm| {
         done.store(ppm, std::sync::atomic::Ordering::Relaxed);
     })
     .await
     .unwrap();
-    assert_eq!((shown.w, shown.h, shown.film_ms), (1_280, 720, Some(6_000)));
+    assert_eq!((info.w, info.h, info.film_ms), (1_280, 720, Some(6_000)));
     assert!(done.into_inner() > 500_000);
     let index = String::from_utf8(file(&store, "f", "index.m3u8").await).unwrap();
     assert_eq!(index.matches("#EXT-X-STREAM-INF").count(), 2, "{index}");
@@ -277,28 +297,28 @@ async fn a_film_is_made_and_its_maker_reaches_nothing() {
             .any(|part| part == b"SECRET")
     );
 
-    // What runs in there sees no files of ours and no other process.
-    let tries = format!(
+    // A sandboxed process sees no host files and no other process.
+    let script = format!(
         "
 import os
 for path in '/etc/passwd', '/root', '/home', '/tmp', '/var', '{}': os.path.exists(path) and print(path)
 try: os.kill({}, 0)
 except OSError: print(*sorted(os.listdir('/work')))
 ",
-        film.display(),
+        video.display(),
         std::process::id()
     );
-    let (beside, mut said) = (tempfile::tempdir().unwrap(), Vec::new());
-    std::fs::write(beside.path().join("in"), "a film").unwrap();
-    let ran = sandbox::run(
-        beside.path(),
-        sandbox::Bounds::of(20),
+    let (work_dir, mut lines) = (tempfile::tempdir().unwrap(), Vec::new());
+    std::fs::write(work_dir.path().join("in"), "a film").unwrap();
+    let result = sandbox::run(
+        work_dir.path(),
+        sandbox::ResourceLimits::with_cpu_s(20),
         "python3",
-        &["-c".into(), tries],
+        &["-c".into(), script],
         |line| {
-            said.push(line.to_owned());
+            lines.push(line.to_owned());
         },
     )
     .await;
-    assert_eq!((ran, said), (Ok(()), vec!["in".to_owned()]));
+    assert_eq!((result, lines), (Ok(()), vec!["in".to_owned()]));
 }

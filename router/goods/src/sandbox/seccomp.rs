@@ -1,41 +1,45 @@
-//! What a caged program may ask of the kernel: all but what leads past its bounds, or out.
+//! The sandbox's seccomp filter: a denylist of system calls that could evade its resource limits or escape it.
 //!
-//! Bounds are for a process each, so there is one: it may have threads, which share them, and no children. Nor may it have memory that is
-//! in no process, nor a socket, nor what kernels had many of their own holes in. Files it can make and write, and that is all: whoever weighs
-//! and deletes them finds them as they were made, in one folder. This is a program for `seccomp`, in the kernel's own form
-//! (`struct sock_filter`): it sees a call's number and the lower half of one thing that is asked, and answers.
+//! Limits are per process, so threads are allowed and child processes are not. Also denied are memory that belongs to
+//! no process, sockets, and kernel interfaces with a record of vulnerabilities. Files can only be created and written,
+//! so the code that measures and deletes them finds them all in place.
+//!
+//! The filter is classic BPF (`struct sock_filter`). It inspects the system call number and the low 32 bits of one
+//! argument.
 
 use libc::{
     BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JMP, BPF_JSET, BPF_LD, BPF_RET, BPF_W, CLONE_THREAD, ENOSYS, EOPNOTSUPP, EPERM,
     O_DIRECTORY, O_TMPFILE, SECCOMP_RET_ALLOW, SECCOMP_RET_ERRNO, SECCOMP_RET_KILL_PROCESS, c_long,
 };
 
-/// By whose numbers calls are meant (`AUDIT_ARCH_*`). Elsewhere nothing runs, and there are no films.
-const MACHINE: u32 = if cfg!(target_arch = "x86_64") {
+/// The `AUDIT_ARCH_*` value that the system call numbers belong to. On other architectures the filter kills the
+/// process, so videos cannot be processed.
+const AUDIT_ARCH: u32 = if cfg!(target_arch = "x86_64") {
     0xc000_003e
 } else if cfg!(target_arch = "aarch64") {
     0xc000_00b7
 } else {
     0
 };
-/// Calls from there on came with Linux 6.6 and later, or are the same ones in another dress (x32). Libraries do without.
-const OTHERS: u32 = 452;
+/// System calls from this number up were added in Linux 6.6 or later, or belong to the x32 ABI. They fail with ENOSYS,
+/// and libraries fall back to older calls.
+const FIRST_UNKNOWN_SYSCALL: u32 = 452;
 
-/// Calls that are refused.
-const REFUSED: [c_long; 28] = [
-    // Memory that is in no process.
+/// System calls that fail with EPERM.
+const DENIED: [c_long; 28] = [
+    // Memory that is not charged to the process.
     libc::SYS_memfd_create,
     libc::SYS_memfd_secret,
     libc::SYS_shmget,
     libc::SYS_msgget,
     libc::SYS_semget,
-    // Ways out.
+    // Sockets and namespaces.
     libc::SYS_socket,
     libc::SYS_socketpair,
     libc::SYS_setns,
     libc::SYS_unshare,
-    // A file that is deleted and still held isn't weighed, nor is one in a folder that can't be looked into. Folders that lie in each other by the
-    // thousand can't be deleted.
+    // Disk usage would miss a file that is unlinked but still open, or inside an unreadable directory. Directories
+    // nested thousands deep cannot be deleted.
     libc::SYS_unlinkat,
     libc::SYS_renameat2,
     libc::SYS_linkat,
@@ -46,10 +50,10 @@ const REFUSED: [c_long; 28] = [
     libc::SYS_setxattr,
     libc::SYS_lsetxattr,
     libc::SYS_fsetxattr,
-    // Takes a disk faster than anybody looks. `ioctl` is many calls in one, of which some do the same.
+    // These can fill a disk between two usage polls. Some `ioctl` requests do the same as `fallocate`.
     libc::SYS_fallocate,
     libc::SYS_ioctl,
-    // Ways into the kernel that no film needs.
+    // Kernel attack surface that transcoding does not need.
     libc::SYS_add_key,
     libc::SYS_bpf,
     libc::SYS_io_uring_setup,
@@ -58,9 +62,9 @@ const REFUSED: [c_long; 28] = [
     libc::SYS_ptrace,
     libc::SYS_userfaultfd,
 ];
-/// Older ways to the same.
+/// Legacy equivalents of the denied calls.
 #[cfg(target_arch = "x86_64")]
-const OLDER: [c_long; 9] = [
+const DENIED_LEGACY: [c_long; 9] = [
     libc::SYS_fork,
     libc::SYS_vfork,
     libc::SYS_unlink,
@@ -71,73 +75,79 @@ const OLDER: [c_long; 9] = [
     libc::SYS_mkdir,
     libc::SYS_chmod,
 ];
-/// `renameat`, which `libc` has no name for there.
+/// `renameat`, for which `libc` has no constant on aarch64.
 #[cfg(not(target_arch = "x86_64"))]
-const OLDER: [c_long; 1] = [38];
+const DENIED_LEGACY: [c_long; 1] = [38];
 
-/// Where it finds what: in `struct seccomp_data`.
-const NUMBER: u32 = 0;
-const WHOSE: u32 = 4;
-const FIRST: u32 = 16;
+/// Field offsets in `struct seccomp_data`.
+const NR_OFFSET: u32 = 0;
+const ARCH_OFFSET: u32 = 4;
+const ARGS_OFFSET: u32 = 16;
 
-/// What opens files, and where it is told how: all that is asked takes eight bytes each.
+/// The calls that open files, with the offset of their flags argument. Each argument takes 8 bytes.
 #[cfg(target_arch = "x86_64")]
-const OPENS: [(c_long, u32); 2] = [(libc::SYS_openat, FIRST + 16), (libc::SYS_open, FIRST + 8)];
+const OPEN_CALLS: [(c_long, u32); 2] = [(libc::SYS_openat, ARGS_OFFSET + 16), (libc::SYS_open, ARGS_OFFSET + 8)];
 #[cfg(not(target_arch = "x86_64"))]
-const OPENS: [(c_long, u32); 1] = [(libc::SYS_openat, FIRST + 16)];
-/// A file without a name: it isn't weighed either.
-const NAMELESS: u32 = (O_TMPFILE & !O_DIRECTORY).unsigned_abs();
+const OPEN_CALLS: [(c_long, u32); 1] = [(libc::SYS_openat, ARGS_OFFSET + 16)];
+/// The bit that distinguishes `O_TMPFILE`. Disk usage would miss an unnamed file too.
+const TMPFILE_BIT: u32 = (O_TMPFILE & !O_DIRECTORY).unsigned_abs();
 
-/// One step. A question goes on `yes` or `no` steps farther than the next.
-fn step(code: u32, value: u32, yes: u8, no: u8) -> [u8; 8] {
+/// Encodes one BPF instruction. A conditional jump skips `jump_true` or `jump_false` instructions.
+fn instruction(code: u32, value: u32, jump_true: u8, jump_false: u8) -> [u8; 8] {
     let ([a, b], [c, d, e, f]) = ((code as u16).to_ne_bytes(), value.to_ne_bytes());
-    [a, b, yes, no, c, d, e, f]
+    [a, b, jump_true, jump_false, c, d, e, f]
 }
 
-fn look(at: u32) -> [u8; 8] {
-    step(BPF_LD | BPF_W | BPF_ABS, at, 0, 0)
+fn load(offset: u32) -> [u8; 8] {
+    instruction(BPF_LD | BPF_W | BPF_ABS, offset, 0, 0)
 }
 
-fn answer(what: u32) -> [u8; 8] {
-    step(BPF_RET, what, 0, 0)
+fn ret(action: u32) -> [u8; 8] {
+    instruction(BPF_RET, action, 0, 0)
 }
 
-fn refuse(error: i32) -> [u8; 8] {
-    answer(SECCOMP_RET_ERRNO | error.unsigned_abs())
+fn deny(error: i32) -> [u8; 8] {
+    ret(SECCOMP_RET_ERRNO | error.unsigned_abs())
 }
 
-/// The filter, as `bwrap --seccomp` reads it.
+/// The compiled filter, in the format that `bwrap --seccomp` reads.
 pub(super) fn program() -> Vec<u8> {
-    let is = |call: c_long| step(BPF_JMP | BPF_JEQ, call as u32, 0, 1);
-    let mut steps = vec![
-        look(WHOSE),
-        step(BPF_JMP | BPF_JEQ, MACHINE, 1, 0),
-        answer(SECCOMP_RET_KILL_PROCESS),
-        look(NUMBER),
-        step(BPF_JMP | BPF_JGE, OTHERS, 0, 1),
-        refuse(ENOSYS),
-        // What it asks for can't be seen from here. Libraries then take the older one.
-        is(libc::SYS_clone3),
-        refuse(ENOSYS),
-        is(libc::SYS_openat2),
-        refuse(ENOSYS),
+    let if_syscall = |call: c_long| instruction(BPF_JMP | BPF_JEQ, call as u32, 0, 1);
+    let mut instructions = vec![
+        load(ARCH_OFFSET),
+        instruction(BPF_JMP | BPF_JEQ, AUDIT_ARCH, 1, 0),
+        ret(SECCOMP_RET_KILL_PROCESS),
+        load(NR_OFFSET),
+        instruction(BPF_JMP | BPF_JGE, FIRST_UNKNOWN_SYSCALL, 0, 1),
+        deny(ENOSYS),
+        // These take their flags in a struct, which BPF cannot read. On ENOSYS, libraries fall back to `clone` and
+        // `openat`.
+        if_syscall(libc::SYS_clone3),
+        deny(ENOSYS),
+        if_syscall(libc::SYS_openat2),
+        deny(ENOSYS),
     ];
-    steps.extend(REFUSED.iter().chain(&OLDER).flat_map(|call| [is(*call), refuse(EPERM)]));
-    for (call, how) in OPENS {
-        steps.extend([
-            step(BPF_JMP | BPF_JEQ, call as u32, 0, 4),
-            look(how),
-            step(BPF_JMP | BPF_JSET, NAMELESS, 0, 1),
-            refuse(EOPNOTSUPP),
-            look(NUMBER),
+    instructions.extend(
+        DENIED
+            .iter()
+            .chain(&DENIED_LEGACY)
+            .flat_map(|call| [if_syscall(*call), deny(EPERM)]),
+    );
+    for (call, flags_offset) in OPEN_CALLS {
+        instructions.extend([
+            instruction(BPF_JMP | BPF_JEQ, call as u32, 0, 4),
+            load(flags_offset),
+            instruction(BPF_JMP | BPF_JSET, TMPFILE_BIT, 0, 1),
+            deny(EOPNOTSUPP),
+            load(NR_OFFSET),
         ]);
     }
-    steps.extend([
-        step(BPF_JMP | BPF_JEQ, libc::SYS_clone as u32, 0, 3),
-        look(FIRST),
-        step(BPF_JMP | BPF_JSET, CLONE_THREAD.unsigned_abs(), 1, 0),
-        refuse(EPERM),
-        answer(SECCOMP_RET_ALLOW),
+    instructions.extend([
+        instruction(BPF_JMP | BPF_JEQ, libc::SYS_clone as u32, 0, 3),
+        load(ARGS_OFFSET),
+        instruction(BPF_JMP | BPF_JSET, CLONE_THREAD.unsigned_abs(), 1, 0),
+        deny(EPERM),
+        ret(SECCOMP_RET_ALLOW),
     ]);
-    steps.concat()
+    instructions.concat()
 }

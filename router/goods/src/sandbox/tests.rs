@@ -1,7 +1,7 @@
-//! Hungry programs, one for each bound, and what their sellers are told; and files that reach out, which somebody waits to hear of.
+//! Tests that the sandbox enforces each resource limit and blocks network access.
 //!
-//! They run in the very cage that films are made in. What is there refused is done outside of it, too: else a test would be as content with a
-//! program that doesn't work.
+//! They use the production sandbox. Each forbidden operation is also run outside it as a control, so that a broken test
+//! program cannot pass.
 
 #![allow(clippy::unwrap_used)]
 
@@ -17,31 +17,36 @@ use std::{
     thread,
 };
 
-/// How a program ends in the cage, and what it says.
-async fn caged(dir: &Path, bounds: Bounds, program: &str, args: &[&str]) -> (Result<(), Failed>, Vec<String>) {
+/// Runs a program in the sandbox. Returns its result and its stdout lines.
+async fn run_sandboxed(
+    dir: &Path,
+    limits: ResourceLimits,
+    program: &str,
+    args: &[&str],
+) -> (Result<(), Failed>, Vec<String>) {
     let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
-    let mut said = Vec::new();
-    let heard = |line: &str| said.push(line.to_owned());
-    let ended = run(dir, bounds, program, &args, heard).await;
-    (ended, said)
+    let mut lines = Vec::new();
+    let on_line = |line: &str| lines.push(line.to_owned());
+    let result = run(dir, limits, program, &args, on_line).await;
+    (result, lines)
 }
 
-/// The same outside.
-fn free(dir: &Path, program: &str, args: &[&str]) -> Vec<String> {
-    let ran = process::Command::new(program)
+/// Runs a program outside the sandbox. Returns its stdout lines.
+fn run_unsandboxed(dir: &Path, program: &str, args: &[&str]) -> Vec<String> {
+    let output = process::Command::new(program)
         .current_dir(dir)
         .args(args)
         .output()
         .unwrap();
-    String::from_utf8(ran.stdout)
+    String::from_utf8(output.stdout)
         .unwrap()
         .lines()
         .map(str::to_owned)
         .collect()
 }
 
-/// Takes memory with four threads at once until there is no more, and says how much that was, MB. None of it is touched.
-const EATS: &str = "
+/// Maps memory from four threads until that fails, then prints the total in MB. The memory is never touched.
+const EXHAUST_MEMORY: &str = "
 import mmap, threading
 held, go = [], threading.Barrier(4)
 def eat():
@@ -59,93 +64,106 @@ finally:
     held.clear()
     print(taken, flush=True)
 ";
-const FILLS: &str = "
+const FILL_DISK: &str = "
 import time
 for n in range(1 << 20): open(str(n), 'wb').write(bytes(1 << 20)); time.sleep(0.01)
 ";
-const NAMES: &str = "
+const CREATE_EMPTY_FILES: &str = "
 for n in range(1 << 20): open(str(n), 'wb').close()
 ";
-const TALKS: &str = "
+const PRINT_FOREVER: &str = "
 import time
 while True: print('so far so good', flush=True); time.sleep(0.01)
 ";
 
 #[tokio::test]
-async fn what_a_program_takes_is_bounded_and_its_seller_is_told_why() {
-    let much = Bounds::of(60);
-    let (too_large, damaged) = (Failed::for_good("too_large"), Failed::for_good("damaged"));
-    let trouble = Failed {
+async fn each_limit_is_enforced_and_classified() {
+    let generous = ResourceLimits::with_cpu_s(60);
+    let (too_large, damaged) = (Failed::permanent("too_large"), Failed::permanent("damaged"));
+    let transient = Failed {
         why: "trouble".into(),
         for_good: false,
     };
     let endless = ["-nostdin", "-v", "error", "-f", "lavfi", "-i", "nullsrc=s=1920x1080"];
-    let work = [&endless[..], &["-vf", "noise=alls=9", "-f", "null", "-"]].concat();
+    let burn_cpu = [&endless[..], &["-vf", "noise=alls=9", "-f", "null", "-"]].concat();
     let file = [&endless[..], &["-f", "rawvideo", "large"]].concat();
-    let (memory, folder) = (1 << 30, 8 << 20);
+    let (memory, disk_bytes) = (1 << 30, 8 << 20);
     let second = Duration::from_secs(1);
-    // what is bounded | how much there is | who wants more | what its seller is told
-    for (what, bounds, program, args, told) in [
+    // Limit under test, limits, program, arguments, expected failure.
+    for (what, limits, program, args, expected) in [
         (
             "memory",
-            Bounds { memory, ..much },
+            ResourceLimits { memory, ..generous },
             "python3",
-            vec!["-c", EATS],
+            vec!["-c", EXHAUST_MEMORY],
             &too_large,
         ),
-        ("work", Bounds { work_s: 1, ..much }, "ffmpeg", work, &too_large),
-        ("each file", much, "ffmpeg", file, &too_large),
+        (
+            "CPU time",
+            ResourceLimits { cpu_s: 1, ..generous },
+            "ffmpeg",
+            burn_cpu,
+            &too_large,
+        ),
+        ("each file", generous, "ffmpeg", file, &too_large),
         (
             "all files",
-            Bounds { folder, ..much },
+            ResourceLimits { disk_bytes, ..generous },
             "python3",
-            vec!["-c", FILLS],
+            vec!["-c", FILL_DISK],
             &too_large,
         ),
         (
-            "names",
-            Bounds { folder, ..much },
+            "directory entries",
+            ResourceLimits { disk_bytes, ..generous },
             "python3",
-            vec!["-c", NAMES],
+            vec!["-c", CREATE_EMPTY_FILES],
             &too_large,
         ),
         (
-            "silence",
-            Bounds { silent: second, ..much },
+            "idle timeout",
+            ResourceLimits {
+                idle_timeout: second,
+                ..generous
+            },
             "sleep",
             vec!["60"],
             &damaged,
         ),
-        // By the clock: a machine that has too little of it is no fault of a file's.
+        // A wall-clock timeout is the machine's fault, so it is transient.
         (
-            "time",
-            Bounds {
-                longest: second,
-                ..much
+            "wall-clock time",
+            ResourceLimits {
+                timeout: second,
+                ..generous
             },
             "python3",
-            vec!["-c", TALKS],
-            &trouble,
+            vec!["-c", PRINT_FOREVER],
+            &transient,
         ),
     ] {
         let dir = tempfile::tempdir().unwrap();
-        let (ended, said) = caged(dir.path(), bounds, program, &args).await;
-        assert_eq!(ended.as_ref(), Err(told), "{what}");
+        let (result, lines) = run_sandboxed(dir.path(), limits, program, &args).await;
+        assert_eq!(result.as_ref(), Err(expected), "{what}");
         if what == "memory" {
-            let taken: u64 = said[0].parse().unwrap();
-            assert!((256..memory >> 20).contains(&taken), "{taken} MB by four threads");
+            let mapped_mb: u64 = lines[0].parse().unwrap();
+            assert!(
+                (256..memory >> 20).contains(&mapped_mb),
+                "{mapped_mb} MB by four threads"
+            );
         }
     }
 }
 
 #[test]
-fn a_film_is_not_to_blame_when_its_node_is_stopped() {
+fn being_killed_at_shutdown_is_transient() {
     let stopped = ExitStatus::from_raw(libc::SIGTERM);
-    assert!(!why("ffmpeg", stopped, String::new()).for_good);
+    assert!(!classify_failure("ffmpeg", stopped, String::new()).for_good);
 }
 
-/// Says which ways there are to another process, to memory that is in none, to files that can't be weighed or deleted, and out.
-const WAYS: &str = "
+/// Prints each operation that succeeds: new processes, uncharged memory, files that evade measuring or deletion, and
+/// sockets.
+const TRY_ESCAPES: &str = "
 import ctypes, os, socket
 libc = ctypes.CDLL(None)
 def new(): open('new', 'w').close()
@@ -174,28 +192,34 @@ for way in fork, spawn, memfd, shm, sem, nameless, reserved, deleted, renamed, l
 ";
 
 #[tokio::test]
-async fn it_is_one_process_and_what_it_takes_is_seen() {
+async fn seccomp_blocks_every_escape() {
     let dir = tempfile::tempdir().unwrap();
-    let all = free(dir.path(), "python3", &["-c", WAYS]).join(" ");
-    let ways = "fork spawn memfd shm sem nameless reserved deleted renamed linked folder locked tcp unix";
-    assert_eq!(all, ways);
+    let all = run_unsandboxed(dir.path(), "python3", &["-c", TRY_ESCAPES]).join(" ");
+    let escapes = "fork spawn memfd shm sem nameless reserved deleted renamed linked folder locked tcp unix";
+    assert_eq!(all, escapes);
     let dir = tempfile::tempdir().unwrap();
-    let caged = caged(dir.path(), Bounds::of(20), "python3", &["-c", WAYS]).await;
-    assert_eq!(caged, (Ok(()), Vec::new()));
+    let result = run_sandboxed(
+        dir.path(),
+        ResourceLimits::with_cpu_s(20),
+        "python3",
+        &["-c", TRY_ESCAPES],
+    )
+    .await;
+    assert_eq!(result, (Ok(()), Vec::new()));
 }
 
-/// Counts whoever reaches this machine.
-struct Witness {
+/// Counts the TCP connections and UDP datagrams that reach it on loopback.
+struct TrafficCounter {
     tcp: u16,
-    came: Arc<AtomicUsize>,
+    connections: Arc<AtomicUsize>,
     udp: UdpSocket,
 }
 
-impl Witness {
-    fn new() -> Witness {
-        let (listener, came) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::new(AtomicUsize::new(0)));
-        let (tcp, count) = (listener.local_addr().unwrap().port(), came.clone());
-        // Counted before they are let go: whoever came has been counted when it ends.
+impl TrafficCounter {
+    fn new() -> TrafficCounter {
+        let (listener, connections) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::new(AtomicUsize::new(0)));
+        let (tcp, count) = (listener.local_addr().unwrap().port(), connections.clone());
+        // A connection is counted before it is closed, so the count is complete when the client exits.
         thread::spawn(move || {
             listener.incoming().for_each(|_| {
                 count.fetch_add(1, Ordering::SeqCst);
@@ -203,28 +227,28 @@ impl Witness {
         });
         let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
         udp.set_nonblocking(true).unwrap();
-        Witness { tcp, came, udp }
+        TrafficCounter { tcp, connections, udp }
     }
 
-    /// Connections and datagrams since it was last asked.
-    fn heard(&self) -> usize {
+    /// Connections and datagrams since the last call.
+    fn take_count(&self) -> usize {
         let datagrams = std::iter::from_fn(|| self.udp.recv(&mut [0; 2_048]).ok()).count();
-        self.came.swap(0, Ordering::SeqCst) + datagrams
+        self.connections.swap(0, Ordering::SeqCst) + datagrams
     }
 }
 
 #[tokio::test]
-async fn no_packet_leaves_the_cage() {
-    let witness = Witness::new();
+async fn no_packet_leaves_the_sandbox() {
+    let counter = TrafficCounter::new();
     let (http, udp) = (
-        format!("http://127.0.0.1:{}/steal", witness.tcp),
-        format!("udp://127.0.0.1:{}", witness.udp.local_addr().unwrap().port()),
+        format!("http://127.0.0.1:{}/steal", counter.tcp),
+        format!("udp://127.0.0.1:{}", counter.udp.local_addr().unwrap().port()),
     );
     let hls = format!("#EXTM3U\n#EXT-X-TARGETDURATION:1\n#EXTINF:1,\n{http}.ts\n#EXT-X-ENDLIST\n");
     let list = format!("ffconcat version 1.0\nfile '{http}'\n");
-    // As if ffmpeg let a file do what it wants: here the cage is alone.
+    // Allow every protocol in ffmpeg, so that only the sandbox can block the request.
     let read = |demuxer| ["-protocol_whitelist", "file,http,tcp,udp", "-f", demuxer, "-i", "in"];
-    // what reaches out | its file | who reads it, and how
+    // Description, input file, program, arguments.
     for (what, text, program, args) in [
         (
             "a playlist",
@@ -240,7 +264,7 @@ async fn no_packet_leaves_the_cage() {
         ),
         ("an address", &list, "ffprobe", vec!["-i", &http]),
         (
-            "a film that is sent away",
+            "a UDP output",
             &list,
             "ffmpeg",
             vec!["-f", "lavfi", "-i", "testsrc=d=0.1", "-f", "mpegts", &udp],
@@ -248,36 +272,45 @@ async fn no_packet_leaves_the_cage() {
     ] {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("in"), text).unwrap();
-        free(dir.path(), program, &args);
-        assert!(witness.heard() > 0, "{what} reaches out where it can");
-        let (ended, _) = caged(dir.path(), Bounds::of(20), program, &args).await;
+        run_unsandboxed(dir.path(), program, &args);
+        assert!(
+            counter.take_count() > 0,
+            "{what} must reach the listener outside the sandbox"
+        );
+        let (result, _) = run_sandboxed(dir.path(), ResourceLimits::with_cpu_s(20), program, &args).await;
         assert_eq!(
-            (ended, witness.heard()),
-            (Err(Failed::for_good("damaged")), 0),
+            (result, counter.take_count()),
+            (Err(Failed::permanent("damaged")), 0),
             "{what}"
         );
     }
-    // Nor is there a way that it could have taken: one interface, over which nothing went.
+    // The sandbox has only a loopback interface, and it has carried no traffic.
     let counts = "
 for line in open('/proc/net/dev').readlines()[2:]:
     name, _, came, *_, went, _, _, _, _, _, _ = line.split()
     print(name, came, went)
 ";
     let dir = tempfile::tempdir().unwrap();
-    let seen = caged(dir.path(), Bounds::of(20), "python3", &["-c", counts]).await;
-    assert_eq!(seen, (Ok(()), vec!["lo: 0 0".into()]));
+    let interfaces = run_sandboxed(dir.path(), ResourceLimits::with_cpu_s(20), "python3", &["-c", counts]).await;
+    assert_eq!(interfaces, (Ok(()), vec!["lo: 0 0".into()]));
 }
 
 #[tokio::test]
-async fn a_line_without_an_end_is_not_kept() {
+async fn long_output_lines_are_split() {
     let dir = tempfile::tempdir().unwrap();
-    let (ended, said) = caged(dir.path(), Bounds::of(20), "python3", &["-c", "print('x' * 1_000_000)"]).await;
-    let longest = said.iter().map(String::len).max();
-    assert_eq!((ended, longest), (Ok(()), Some(4_096)));
+    let (result, lines) = run_sandboxed(
+        dir.path(),
+        ResourceLimits::with_cpu_s(20),
+        "python3",
+        &["-c", "print('x' * 1_000_000)"],
+    )
+    .await;
+    let timeout = lines.iter().map(String::len).max();
+    assert_eq!((result, timeout), (Ok(()), Some(4_096)));
 }
 
 #[tokio::test]
-async fn only_files_are_taken_from_the_cage() {
+async fn only_regular_output_files_are_read() {
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name);
     std::fs::write(at("secret"), "ours").unwrap();
@@ -286,8 +319,12 @@ async fn only_files_are_taken_from_the_cage() {
     std::os::unix::fs::symlink("/dev/zero", at("endless")).unwrap();
     let huge = std::fs::File::create(at("huge")).unwrap();
     huge.set_len(FILE_MAX + 1).unwrap();
-    assert_eq!(brought(&at("secret")).await, Ok(Bytes::from("ours")));
+    assert_eq!(read_output(&at("secret")).await, Ok(Bytes::from("ours")));
     for name in ["folder", "link", "endless", "huge", "none"] {
-        assert_eq!(brought(&at(name)).await, Err(Failed::for_good("damaged")), "{name}");
+        assert_eq!(
+            read_output(&at(name)).await,
+            Err(Failed::permanent("damaged")),
+            "{name}"
+        );
     }
 }
