@@ -1,12 +1,11 @@
-//! The edge's HTTP API: one function a call, problems as typed errors, keys that make repeats safe.
+//! Client for the HTTP API, with one method per endpoint and problem details as typed errors.
 //!
-//! Every mutating call carries an `Idempotency-Key` for its whole life: where the answer was lost, or says that the
-//! outcome is open (`timeout`, `unavailable`, `busy`), the same key goes to the next node of the list, until the
-//! patience of the options is used up. Only then the caller hears `Unknown`, which is not "no".
+//! A mutating call keeps one `Idempotency-Key` across its retries. If the response is lost or the error is retryable
+//! (`timeout`, `unavailable`, `busy`), the call is retried on the next node until [`ApiOptions::patience`] runs out. It
+//! then fails with [`ApiError::Unknown`], which means that it may have taken effect.
 //!
-//! `Api::pinned` gives one attempt at one node: what a harness needs that writes down each attempt by itself.
-//!
-//! `Api::with_key` stays signed in with an account, whose tokens last for minutes (`session`).
+//! [`Api::pinned`] makes single attempts at one node, for a test harness that records each attempt. [`Api::with_key`]
+//! signs in with an account and refreshes its short-lived access tokens.
 
 mod house;
 mod lists;
@@ -15,7 +14,7 @@ mod session;
 
 use crate::{
     bidders::{Bidders, Standing},
-    dice::Dice,
+    rng::Dice,
     wire::{Auction, ChatLine, Cluster, Event, NewAuction, Page, Problem, User, Verdict},
 };
 pub use house::{ChatOrder, House, Silenced};
@@ -32,22 +31,22 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How to reach a cluster.
+/// Configuration of an [`Api`] client.
 #[derive(Clone, Debug)]
 pub struct ApiOptions {
-    /// Base URLs (`http://host:port`), asked in this order, starting anywhere.
+    /// Base URLs of the nodes (`http://host:port`), in failover order.
     pub nodes: Vec<String>,
-    /// Which of them first.
+    /// Index of the node to try first.
     pub first: usize,
-    /// One attempt may take this long.
+    /// Timeout of one attempt.
     pub attempt: Duration,
-    /// All attempts together; zero: one attempt.
+    /// Total time allowed for retries. Zero means a single attempt.
     pub patience: Duration,
-    /// Largest answer that is read, bytes.
+    /// Maximum size of a response body in bytes.
     pub answer_max: usize,
-    /// Idle connections kept per node.
+    /// Maximum number of idle connections per node.
     pub idle_max: usize,
-    /// Of generated keys and of jitter.
+    /// RNG seed for idempotency keys and retry jitter.
     pub seed: u64,
 }
 
@@ -65,22 +64,22 @@ impl Default for ApiOptions {
     }
 }
 
-/// Why a call gave no answer of its kind.
+/// Why an API call failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ApiError {
-    /// Definitely not done, and why.
+    /// The server rejected the request, so it had no effect.
     #[error("refused: {} ({})", .0.code, .0.detail)]
     Refused(Box<Problem>),
-    /// It may or may not have been done. The same key may be sent again.
+    /// The request may or may not have taken effect. It is safe to retry with the same idempotency key.
     #[error("outcome unknown: {0}")]
     Unknown(String),
-    /// The answer is not what the protocol says.
+    /// The response violates the protocol, or the client is misconfigured.
     #[error("not understood: {0}")]
     Malformed(String),
 }
 
 impl ApiError {
-    /// The problem's code, if it was refused.
+    /// The error code, if the server rejected the request.
     #[must_use]
     pub fn code(&self) -> Option<&str> {
         match self {
@@ -90,27 +89,27 @@ impl ApiError {
     }
 }
 
-/// What a guest asks to be.
+/// The role that a guest requests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// Bids.
+    /// May bid.
     Bidder,
-    /// Sells.
+    /// May sell.
     Seller,
 }
 
-/// A token and whose it is.
+/// An access token and the user it belongs to.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
 pub struct Session {
     /// Bearer token. Never log it.
     pub token: String,
-    /// Whose.
+    /// The signed-in user.
     pub user: User,
-    /// When it ends, unix ms.
+    /// Expiry of the token in Unix milliseconds.
     #[serde(default)]
     pub expires_at_ms: u64,
-    /// What gets an account's next token, once (`Api::with_key`); guests have none. Never log it.
+    /// Single-use refresh token for [`Api::with_key`]. Guests have none. Never log it.
     #[serde(default)]
     pub key: Option<String>,
 }
@@ -119,21 +118,21 @@ struct Shared {
     http: reqwest::Client,
     options: ApiOptions,
     next: AtomicUsize,
-    dice: Mutex<Dice>,
+    rng: Mutex<Dice>,
 }
 
-/// A client of the HTTP API. Cheap to clone; clones share connections and the idea of which node answers.
+/// An HTTP API client. Cheap to clone: clones share the connection pool and the current node.
 #[derive(Clone)]
 pub struct Api {
     shared: Arc<Shared>,
     token: Option<Arc<str>>,
-    /// Instead of a token: a session that gets one after the other.
+    /// A session that refreshes its own tokens, used instead of `token`.
     account: Option<Arc<session::Account>>,
-    /// One attempt at this node only.
-    only: Option<usize>,
+    /// If set, each call is a single attempt at the node with this index.
+    pinned_node: Option<usize>,
 }
 
-/// One call, as it is sent at each attempt.
+/// A request that can be sent repeatedly.
 struct Call<'a> {
     method: Method,
     path: &'a str,
@@ -142,10 +141,10 @@ struct Call<'a> {
 }
 
 impl Api {
-    /// A client of the nodes in `options`.
+    /// Creates a client for the nodes in `options`.
     ///
     /// # Errors
-    /// No nodes are given, or the TLS part can't be set up.
+    /// Fails if no node is given or TLS cannot be initialised.
     pub fn new(options: ApiOptions) -> Result<Api, ApiError> {
         if options.nodes.is_empty() {
             return Err(ApiError::Malformed("no nodes to ask".into()));
@@ -157,21 +156,21 @@ impl Api {
             .tcp_nodelay(true)
             .build()
             .map_err(|e| ApiError::Malformed(e.to_string()))?;
-        let (next, dice) = (AtomicUsize::new(options.first), Mutex::new(Dice::new(options.seed)));
+        let (next, rng) = (AtomicUsize::new(options.first), Mutex::new(Dice::new(options.seed)));
         Ok(Api {
             shared: Arc::new(Shared {
                 http,
                 options,
                 next,
-                dice,
+                rng,
             }),
             token: None,
             account: None,
-            only: None,
+            pinned_node: None,
         })
     }
 
-    /// The same client, signed in.
+    /// Returns a client that authenticates with this bearer token.
     #[must_use]
     pub fn with_token(&self, token: &str) -> Api {
         Api {
@@ -181,58 +180,58 @@ impl Api {
         }
     }
 
-    /// The same client, but each call is one attempt at the node with this place in the list.
+    /// Returns a client that makes a single attempt per call, at the node with this index.
     #[must_use]
     pub fn pinned(&self, node: usize) -> Api {
         Api {
-            only: Some(node),
+            pinned_node: Some(node),
             ..self.clone()
         }
     }
 
-    /// The base URLs.
+    /// The nodes' base URLs.
     #[must_use]
     pub fn nodes(&self) -> &[String] {
         &self.shared.options.nodes
     }
 
-    /// A fresh idempotency key.
+    /// Generates an idempotency key.
     #[must_use]
     pub fn key(&self) -> String {
-        self.shared.dice.lock().id("k-")
+        self.shared.rng.lock().id("k-")
     }
 
-    /// Signs a guest in. With a guest's token of before it is the same guest, under the next token.
+    /// Signs in as a guest. If this client already has a guest token, issues a new token for the same guest.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn guest(&self, name: &str, role: Role) -> Result<Session, ApiError> {
         let body = serde_json::json!({ "name": name, "role": role });
         self.post("/api/v1/auth/guest", body, None).await
     }
 
-    /// Auctions by state (`live,scheduled,closed`; empty: all).
+    /// Lists auctions. `state` is a comma-separated subset of `live,scheduled,closed`, or empty for all.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn auctions(&self, state: &str, limit: u32, cursor: Option<&str>) -> Result<Page<Auction>, ApiError> {
         let state = Some(state).filter(|state| !state.is_empty());
         let query = serde_json::json!({ "state": state, "limit": limit, "cursor": cursor });
         self.get(&with_query("/api/v1/auctions", &query)).await
     }
 
-    /// A new draft.
+    /// Creates a draft auction.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn create(&self, auction: &NewAuction) -> Result<Auction, ApiError> {
         self.post("/api/v1/auctions", to_value(auction)?, None).await
     }
 
-    /// Another definition, if `version` is the newest.
+    /// Replaces an auction's definition, provided that `version` is still the current one.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn edit(&self, id: &str, version: u32, auction: &NewAuction) -> Result<Auction, ApiError> {
         let mut body = to_value(auction)?;
         body["version"] = version.into();
@@ -247,103 +246,105 @@ impl Api {
         .await
     }
 
-    /// One auction, linearizable.
+    /// Reads an auction. The read is linearizable.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn auction(&self, id: &str) -> Result<Auction, ApiError> {
         self.get(&format!("/api/v1/auctions/{id}")).await
     }
 
-    /// One auction from any replica that has version `seq`.
+    /// Reads an auction from any replica that has reached version `seq`.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn auction_at_least(&self, id: &str, seq: u64) -> Result<Auction, ApiError> {
         self.get(&format!("/api/v1/auctions/{id}?at_least={seq}")).await
     }
 
-    /// Starts by itself at a wall time.
+    /// Schedules an auction to start at a Unix time.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn schedule(&self, id: &str, start_at_ms: u64) -> Result<Auction, ApiError> {
-        self.act(id, "schedule", serde_json::json!({ "start_at_ms": start_at_ms }))
+        self.post_action(id, "schedule", serde_json::json!({ "start_at_ms": start_at_ms }))
             .await
     }
 
-    /// Live now.
+    /// Starts an auction now.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn start(&self, id: &str) -> Result<Auction, ApiError> {
-        self.act(id, "start", serde_json::json!({})).await
+        self.post_action(id, "start", serde_json::json!({})).await
     }
 
-    /// Stops the countdown, for a time or until resumed.
+    /// Pauses the countdown, for `for_ms` or until resumed.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn pause(&self, id: &str, for_ms: Option<u64>) -> Result<Auction, ApiError> {
         let body = for_ms.map_or_else(|| serde_json::json!({}), |ms| serde_json::json!({ "for_ms": ms }));
-        self.act(id, "pause", body).await
+        self.post_action(id, "pause", body).await
     }
 
-    /// The countdown goes on.
+    /// Resumes a paused countdown.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn resume(&self, id: &str) -> Result<Auction, ApiError> {
-        self.act(id, "resume", serde_json::json!({})).await
+        self.post_action(id, "resume", serde_json::json!({})).await
     }
 
-    /// Gives time.
+    /// Extends the countdown by `ms`.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn extend(&self, id: &str, ms: u64) -> Result<Auction, ApiError> {
-        self.act(id, "extend", serde_json::json!({ "ms": ms })).await
+        self.post_action(id, "extend", serde_json::json!({ "ms": ms })).await
     }
 
-    /// Calls it off.
+    /// Cancels an auction.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn cancel(&self, id: &str, reason: &str) -> Result<Auction, ApiError> {
-        self.act(id, "cancel", serde_json::json!({ "reason": reason })).await
+        self.post_action(id, "cancel", serde_json::json!({ "reason": reason }))
+            .await
     }
 
-    /// Bids. A refusal that a shard judged is a `Verdict` with `ok: false`; one that the edge made is `Refused`.
+    /// Places a bid with idempotency key `key`. A bid that the shard rejects returns a [`Verdict`] with `ok: false`.
+    /// One that the edge rejects returns [`ApiError::Refused`].
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn bid(&self, id: &str, amount: u64, key: &str) -> Result<Verdict, ApiError> {
         self.bid_since(id, amount, key, None).await
     }
 
-    /// The same under a key that was sent before: `sent` as it was said then, or the newest stamp of the auction's clock that
-    /// was seen by then.
+    /// Retries a bid whose key was sent before. `sent` is the value given on the first attempt, or else the latest
+    /// shard time that the caller had seen by then.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn bid_since(&self, id: &str, amount: u64, key: &str, sent: Option<u64>) -> Result<Verdict, ApiError> {
         let body = match sent {
             Some(sent) => serde_json::json!({ "amount": amount, "sent": sent }),
             None => serde_json::json!({ "amount": amount }),
         };
-        self.offer(id, body, key).await
+        self.post_bid(id, body, key).await
     }
 
-    /// Names a maximum, which nobody sees: as much of it is bid as it takes to lead.
+    /// Sets a hidden maximum bid. The server bids as much of it as is needed to lead.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn max_bid(&self, id: &str, maximum: u64, key: &str) -> Result<Verdict, ApiError> {
         let body = serde_json::json!({ "amount": maximum, "max": true });
-        self.offer(id, body, key).await
+        self.post_bid(id, body, key).await
     }
 
-    async fn offer(&self, id: &str, body: serde_json::Value, key: &str) -> Result<Verdict, ApiError> {
+    async fn post_bid(&self, id: &str, body: serde_json::Value, key: &str) -> Result<Verdict, ApiError> {
         let path = format!("/api/v1/auctions/{id}/bids");
         let call = Call {
             method: Method::POST,
@@ -360,18 +361,18 @@ impl Api {
         }
     }
 
-    /// Of whom something is said as a bidder: all for the seller, oneself for others.
+    /// Lists the bidders' approval statuses. The seller sees all of them, other users only their own.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn bidders(&self, id: &str) -> Result<Bidders, ApiError> {
         self.get(&format!("/api/v1/auctions/{id}/bidders")).await
     }
 
-    /// Asks to be let in as a bidder.
+    /// Requests the seller's approval to bid.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn ask_in(&self, id: &str) -> Result<Bidders, ApiError> {
         let path = format!("/api/v1/auctions/{id}/bidders");
         self.call(Call {
@@ -383,10 +384,10 @@ impl Api {
         .await
     }
 
-    /// Says who may bid: `Standing::Admitted`, `Barred`, or `None` for nothing any more.
+    /// Sets a bidder's status: [`Standing::Admitted`], [`Standing::Barred`], or [`Standing::None`] to clear it.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn stand(&self, id: &str, who: &str, standing: &Standing) -> Result<Bidders, ApiError> {
         let path = format!("/api/v1/auctions/{id}/bidders/{who}");
         let body = serde_json::to_value(standing).unwrap_or_default();
@@ -399,24 +400,24 @@ impl Api {
         .await
     }
 
-    /// Events after `after`.
+    /// Lists an auction's events after sequence number `after`.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn events(&self, id: &str, after: u64, limit: u32) -> Result<Page<Event>, ApiError> {
         self.get(&format!("/api/v1/auctions/{id}/events?after={after}&limit={limit}"))
             .await
     }
 
-    /// The whole auction as JSON Lines; `local`: as the asked node's own replica has it (use with `pinned`).
+    /// Exports an auction as JSON Lines. With `local`, reads the node's own replica (use with [`Api::pinned`]).
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn export(&self, id: &str, local: bool) -> Result<String, ApiError> {
         let query = if local { "?replica=local" } else { "" };
         let path = format!("/api/v1/auctions/{id}/export{query}");
         let bytes = self
-            .answer(&Call {
+            .send_call(&Call {
                 method: Method::GET,
                 path: &path,
                 body: None,
@@ -426,26 +427,26 @@ impl Api {
         String::from_utf8(bytes).map_err(|e| ApiError::Malformed(e.to_string()))
     }
 
-    /// The newest lines of chat.
+    /// Lists the most recent chat messages.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn chat(&self, id: &str) -> Result<Page<ChatLine>, ApiError> {
         self.get(&format!("/api/v1/auctions/{id}/chat")).await
     }
 
-    /// The cluster as the asked node sees it.
+    /// Returns the responding node's view of the cluster.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn cluster(&self) -> Result<Cluster, ApiError> {
         self.get("/api/v1/cluster").await
     }
 
-    /// Demo only: a node dies as by `kill -9`.
+    /// Kills a node as `kill -9` would. Available in the demo only.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn stop_node(&self, node: u64) -> Result<(), ApiError> {
         let path = format!("/api/v1/admin/nodes/{node}/stop");
         let key = self.key();
@@ -455,10 +456,10 @@ impl Api {
             body: Some(serde_json::json!({})),
             key: Some(&key),
         };
-        self.answer(&call).await.map(|_| ())
+        self.send_call(&call).await.map(|_| ())
     }
 
-    /// Whether the node at this place of the list says that it is ready.
+    /// Whether the node with this index passes its readiness check.
     pub async fn ready(&self, node: usize) -> bool {
         let call = Call {
             method: Method::GET,
@@ -466,10 +467,10 @@ impl Api {
             body: None,
             key: None,
         };
-        self.pinned(node).answer(&call).await.is_ok()
+        self.pinned(node).send_call(&call).await.is_ok()
     }
 
-    async fn act(&self, id: &str, verb: &str, body: serde_json::Value) -> Result<Auction, ApiError> {
+    async fn post_action(&self, id: &str, verb: &str, body: serde_json::Value) -> Result<Auction, ApiError> {
         self.post(&format!("/api/v1/auctions/{id}/{verb}"), body, None).await
     }
 
@@ -489,8 +490,8 @@ impl Api {
         body: serde_json::Value,
         key: Option<&str>,
     ) -> Result<T, ApiError> {
-        let made = self.key();
-        let key = Some(key.unwrap_or(&made));
+        let generated = self.key();
+        let key = Some(key.unwrap_or(&generated));
         self.call(Call {
             method: Method::POST,
             path,
@@ -501,48 +502,52 @@ impl Api {
     }
 
     async fn call<T: DeserializeOwned>(&self, call: Call<'_>) -> Result<T, ApiError> {
-        parsed(&call, &self.answer(&call).await?)
+        parse_body(&call, &self.send_call(&call).await?)
     }
 
-    /// The whole of a successful answer to whoever this client speaks for.
-    async fn answer(&self, call: &Call<'_>) -> Result<Vec<u8>, ApiError> {
+    /// Sends a call with this client's credentials and returns the response body.
+    async fn send_call(&self, call: &Call<'_>) -> Result<Vec<u8>, ApiError> {
         let Some(account) = &self.account else {
-            return self.answer_to(self.token.as_deref(), call).await;
+            return self.send_with_token(self.token.as_deref(), call).await;
         };
         let token = account.token();
-        match self.answer_to(Some(&token), call).await {
-            // It was over before its time. Nothing was done: the same again, with the next one.
+        match self.send_with_token(Some(&token), call).await {
+            // The token expired early. A 401 had no effect, so refresh it and retry once.
             Err(ApiError::Refused(problem)) if problem.status == 401 => {
-                let next = account.after(&token).await?;
-                self.answer_to(Some(&next.token), call).await
+                let next = account.refresh_after(&token).await?;
+                self.send_with_token(Some(&next.token), call).await
             }
-            told => told,
+            result => result,
         }
     }
 
-    /// The same to whoever has this token, after as many attempts as patience allows.
-    async fn answer_to(&self, token: Option<&str>, call: &Call<'_>) -> Result<Vec<u8>, ApiError> {
+    /// Sends a call with `token`, failing over to other nodes until the retry deadline.
+    async fn send_with_token(&self, token: Option<&str>, call: &Call<'_>) -> Result<Vec<u8>, ApiError> {
         let options = &self.shared.options;
-        let until = Instant::now() + options.patience;
+        let deadline = Instant::now() + options.patience;
         loop {
-            let turn = self.only.unwrap_or_else(|| self.shared.next.load(Ordering::Relaxed));
-            let node = turn % options.nodes.len();
+            let cursor_index = self
+                .pinned_node
+                .unwrap_or_else(|| self.shared.next.load(Ordering::Relaxed));
+            let node = cursor_index % options.nodes.len();
             let error = match self.attempt(node, token, call).await {
                 Err(ApiError::Refused(problem)) if problem.is_open() => {
                     ApiError::Unknown(format!("{} {}", problem.code, problem.detail))
                 }
                 Err(ApiError::Unknown(why)) => ApiError::Unknown(why),
-                answered => return answered,
+                result => return result,
             };
-            let pause = Duration::from_millis(self.shared.dice.lock().between(20, 150));
-            if self.only.is_some() || Instant::now() + pause >= until {
+            let pause = Duration::from_millis(self.shared.rng.lock().between(20, 150));
+            if self.pinned_node.is_some() || Instant::now() + pause >= deadline {
                 return Err(error);
             }
-            // Whoever finds the node silent moves all on, once.
-            let _ = self
-                .shared
-                .next
-                .compare_exchange(turn, turn.wrapping_add(1), Ordering::Relaxed, Ordering::Relaxed);
+            // Advance all clones to the next node, only once if several calls fail concurrently.
+            let _ = self.shared.next.compare_exchange(
+                cursor_index,
+                cursor_index.wrapping_add(1),
+                Ordering::Relaxed,
+                Ordering::Relaxed,
+            );
             tokio::time::sleep(pause).await;
         }
     }
@@ -555,7 +560,8 @@ impl Api {
         if status.is_success() {
             return Ok(bytes);
         }
-        // A body that is no problem document (a proxy's page) leaves the code empty: an open outcome, if it's a 5xx.
+        // A body that is not a problem document, such as a proxy's error page, leaves the code empty. With a 5xx status
+        // that counts as retryable.
         let mut problem: Problem = serde_json::from_slice(&bytes).unwrap_or_default();
         problem.status = status.as_u16();
         if problem.code.is_empty() && !status.is_server_error() {
@@ -582,7 +588,7 @@ impl Api {
         }
     }
 
-    /// The body, chunk by chunk up to the bound: a broken server can't fill our memory.
+    /// Reads the body up to the size limit, so that a faulty server cannot exhaust memory.
     async fn body(&self, mut response: Response) -> Result<Vec<u8>, ApiError> {
         let mut bytes = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(|e| ApiError::Unknown(e.to_string()))? {
@@ -599,22 +605,22 @@ fn to_value<T: Serialize>(body: &T) -> Result<serde_json::Value, ApiError> {
     serde_json::to_value(body).map_err(|e| ApiError::Malformed(e.to_string()))
 }
 
-fn parsed<T: DeserializeOwned>(call: &Call<'_>, bytes: &[u8]) -> Result<T, ApiError> {
+fn parse_body<T: DeserializeOwned>(call: &Call<'_>, bytes: &[u8]) -> Result<T, ApiError> {
     serde_json::from_slice(bytes).map_err(|e| ApiError::Malformed(format!("{}: {e}", call.path)))
 }
 
-/// A path, and behind it all of `query` that isn't null.
+/// Appends the non-null fields of `query` to a path as a query string.
 fn with_query(path: &str, query: &serde_json::Value) -> String {
     let fields = query.as_object().into_iter().flatten();
-    let said = fields.filter(|(_, value)| !value.is_null());
-    let parts = said.map(|(name, value)| {
+    let present = fields.filter(|(_, value)| !value.is_null());
+    let parts = present.map(|(name, value)| {
         let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         format!("{name}={}", escape(&text))
     });
     format!("{path}?{}", parts.collect::<Vec<_>>().join("&"))
 }
 
-/// A value in a query, with everything escaped that isn't plain.
+/// Percent-encodes a query value.
 fn escape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for byte in text.bytes() {

@@ -1,38 +1,38 @@
-//! Who may bid in an auction, as the edge tells it and is told.
+//! Bidder approval: who may bid in an auction.
 
 use serde::{Deserialize, Serialize};
 
-/// What a seller says of a bidder.
+/// A bidder's approval status, set by the seller.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "standing", rename_all = "snake_case")]
 pub enum Standing {
-    /// They asked to bid.
+    /// The bidder has requested approval.
     Asked,
-    /// They may.
+    /// The bidder is approved.
     Admitted {
-        /// The most that they may name; `None`: whatever they like.
+        /// The highest amount they may bid, or `None` for no limit.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         up_to: Option<u64>,
     },
-    /// They may not.
+    /// The bidder is banned.
     Barred,
-    /// Nothing any more.
+    /// No status.
     None,
 }
 
-/// Somebody of whom something is said.
+/// A bidder and their status.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
 pub struct Bidder {
-    /// An id.
+    /// User id.
     pub who: String,
-    /// What.
+    /// Approval status.
     #[serde(flatten)]
     pub standing: Standing,
 }
 
-/// Those whom the caller may see.
+/// The bidder statuses that the caller may see.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
 pub struct Bidders {
-    /// In order of id.
+    /// Sorted by user id.
     pub items: Vec<Bidder>,
 }

@@ -1,11 +1,11 @@
-//! Bots: people who bid, talk and watch, from a seed. The demo's crowd and the harness's load.
+//! Seeded bots that bid, chat and watch. They are the demo's audience and the test harness's load.
 //!
 //! ```text
-//!   notices --> Seen (what a person knows) --> think (a seeded pause) --> bid | say | nothing
+//!   notices --> Seen (the bot's view of the auction) --> seeded think time --> bid | chat | nothing
 //! ```
 //!
-//! A bot knows what a person at the page knows and no more: it guesses the next bid from the published increments and
-//! learns from a refusal. Everything it does is bounded by its options, and it leaves when its auction has closed.
+//! A bot sees only what a user of the web page sees. It estimates the minimum next bid from the published increments
+//! and corrects it from rejections. Its options bound everything it does, and it stops when its auction closes.
 
 mod bidder;
 mod chatter;
@@ -17,15 +17,15 @@ pub use watcher::{Watcher, WatcherReport};
 
 use crate::{socket::Notice, wire::Auction};
 
-/// What a person in the room knows.
+/// A bot's view of one auction.
 #[derive(Clone, Debug, Default)]
 pub struct Seen {
-    /// The auction as of the newest snapshot, moved on by events.
+    /// The latest snapshot, updated by the events since.
     pub auction: Option<Auction>,
 }
 
 impl Seen {
-    /// Takes a notice about `auction` in.
+    /// Applies a notice if it concerns auction `id`.
     pub fn take(&mut self, id: &str, notice: &Notice) {
         match notice {
             Notice::Snap { a, auction, .. } | Notice::Changed { a, auction } if a == id => {
@@ -54,14 +54,16 @@ impl Seen {
                 }
                 auction.least = match auction.bids {
                     0 => auction.start_price,
-                    _ => auction.price.saturating_add(step(&auction.increments, auction.price)),
+                    _ => auction
+                        .price
+                        .saturating_add(increment_at(&auction.increments, auction.price)),
                 };
             }
             _ => {}
         }
     }
 
-    /// A verdict tells what the newest events may not have told yet.
+    /// Applies a verdict, which can be newer than the events received so far.
     pub fn judged(&mut self, verdict: &crate::wire::Verdict) {
         if let Some(auction) = self.auction.as_mut().filter(|auction| auction.seq <= verdict.seq) {
             (auction.seq, auction.price, auction.least) = (verdict.seq, verdict.price, verdict.least);
@@ -70,15 +72,15 @@ impl Seen {
         }
     }
 
-    /// It is over.
+    /// Whether the auction has closed.
     #[must_use]
     pub fn closed(&self) -> bool {
         self.auction.as_ref().is_some_and(Auction::is_closed)
     }
 }
 
-/// The increment at a price, as published: a guess at the least next bid, which only the server decides.
-fn step(increments: &[[u64; 2]], price: u64) -> u64 {
+/// The published increment at `price`. Only an estimate, since the server decides the minimum bid.
+fn increment_at(increments: &[[u64; 2]], price: u64) -> u64 {
     increments
         .iter()
         .rev()
@@ -122,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_person_knows_what_the_page_shows() {
+    fn the_view_follows_snapshots_and_events() {
         let mut seen = Seen::default();
         let increments = vec![[0, 10], [1_000, 50]];
         let auction = Auction {
@@ -132,12 +134,12 @@ mod tests {
             increments,
             ..Auction::default()
         };
-        // notice | price | least | closed
+        // Notice, then the expected price, minimum bid and closed flag.
         for (notice, price, least, closed) in [
             (snap(auction), 500, 0, false),
             (event(2, "bid", 500), 500, 510, false),
             (event(3, "bid", 1_000), 1_000, 1_050, false),
-            (event(2, "bid", 500), 1_000, 1_050, false), // a repeat changes nothing
+            (event(2, "bid", 500), 1_000, 1_050, false), // A duplicate changes nothing.
             (event(4, "close", 1_000), 1_000, 1_050, true),
         ] {
             seen.take("a", &notice);

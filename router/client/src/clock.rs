@@ -1,37 +1,39 @@
-//! The countdown a viewer sees: the shard's clock, as carried by the edge, drawn by the client.
+//! Client-side countdown: extrapolates the shard clock from the edge's readings.
 //!
 //! ```text
-//!   shard's stamp  <-- clock{now, s, err} --  edge's monotonic time  <-- pings, best round trip --  our monotonic time
+//!   shard time  <-- clock{now, s, err} --  edge's monotonic time  <-- lowest-RTT ping --  local monotonic time
 //! ```
 //!
-//! The edge says 'at my time `s` the shard's clock read `now`'. Pings tell how our time maps to the edge's: of the
-//! recent samples the one with the smallest round trip wins, and half of that round trip is the error. So what is left
-//! is `ends_at - (now + (edge_time(t) - s))`, never below 0.
+//! The edge reports that at its time `s` the shard clock read `now`. Pings map local time to the edge's, as in NTP: the
+//! recent sample with the lowest RTT is used, and half that RTT is the error. The time left is `ends_at - (now +
+//! (edge_time(t) - s))`, and never negative.
 //!
-//! Deliberately absent: reading a clock. Our time is an argument (ms, fractions allowed), so a test can be an hour.
+//! This module reads no clock. Local time is an argument in fractional milliseconds, so tests can simulate any
+//! duration.
 
-/// How many pings are remembered: old routes are forgotten, one lucky sample isn't kept for ever.
+/// Size of the sample window, so that a route change or one lucky sample ages out.
 const SAMPLES_MAX: usize = 16;
 
 /// The edge's monotonic time, estimated from pings.
 #[derive(Clone, Debug, Default)]
 pub struct EdgeClock {
-    /// (round trip, edge time minus ours), newest last.
+    /// (RTT, edge time minus local time), newest last.
     samples: Vec<(f64, f64)>,
 }
 
 impl EdgeClock {
-    /// Nothing known yet.
+    /// Creates an estimator without samples.
     #[must_use]
     pub fn new() -> EdgeClock {
         EdgeClock::default()
     }
 
-    /// A ping left at `sent`, its answer `s` (edge time) was here at `received`; both are our time.
+    /// Records a ping sent at `sent` and answered at `received`, both in local time. `s` is the edge's time in the
+    /// pong.
     pub fn pong(&mut self, sent: f64, s: f64, received: f64) {
         let round_trip = received - sent;
         if !round_trip.is_finite() || round_trip < 0.0 || !s.is_finite() {
-            return; // A broken edge must not break the countdown.
+            return; // Ignore invalid samples from a faulty edge.
         }
         if self.samples.len() == SAMPLES_MAX {
             self.samples.remove(0);
@@ -39,14 +41,14 @@ impl EdgeClock {
         self.samples.push((round_trip, s - (sent + received) / 2.0));
     }
 
-    /// The edge's time when ours is `t`, and the error of that, ms. `None` before the first pong.
+    /// The edge's time at local time `t`, and its error bound, both in ms. `None` before the first pong.
     #[must_use]
     pub fn edge_time(&self, t: f64) -> Option<(f64, f64)> {
         let best = self.samples.iter().min_by(|x, y| x.0.total_cmp(&y.0))?;
         Some((t + best.1, best.0 / 2.0))
     }
 
-    /// Forget everything: the socket now talks with another edge.
+    /// Discards all samples, for when the socket connects to another edge.
     pub fn clear(&mut self) {
         self.samples.clear();
     }
@@ -55,43 +57,43 @@ impl EdgeClock {
 /// One auction's countdown, fed by `clock` messages and events.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 pub struct Countdown {
-    /// The deadline.
+    /// The deadline in shard time.
     pub ends_at: Option<u64>,
-    /// The reading of the shard's clock …
+    /// The latest reading of the shard clock.
     pub now: u64,
-    /// … at this edge time.
+    /// Edge time of that reading.
     pub s: f64,
-    /// Error of the reading, ms.
+    /// Error bound of the reading.
     pub err_ms: f64,
-    /// The number must stand.
+    /// Whether the shard clock is stalled, which freezes the countdown.
     pub held: bool,
 }
 
-/// What to draw.
+/// What a countdown should display.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Shown {
-    /// Time left and its error, ms.
+    /// The auction has time left.
     Left {
         /// Milliseconds left.
         left_ms: u64,
-        /// How wrong that may be, ms.
+        /// Error bound of `left_ms`.
         err_ms: f64,
-        /// The clock stands: draw the number frozen, and say why.
+        /// Whether the shard clock is stalled. Show the number frozen, with an explanation.
         held: bool,
     },
-    /// The number ran out; the close is not known yet.
+    /// The countdown reached zero, but the close has not arrived yet.
     Closing,
 }
 
 impl Countdown {
-    /// What to draw at our time `t`; `None` while there is no deadline or no idea of the edge's time.
+    /// What to display at local time `t`. `None` without a deadline or before the first pong.
     #[must_use]
     pub fn shown(&self, edge: &EdgeClock, t: f64) -> Option<Shown> {
         let ends_at = self.ends_at?;
         let (edge_now, err) = edge.edge_time(t)?;
-        // A stamp below 2^53 is exact in f64; stamps count ms since the shard was born.
-        let gone = if self.held { 0.0 } else { (edge_now - self.s).max(0.0) };
-        let left = ends_at as f64 - (self.now as f64 + gone);
+        // Shard time counts ms since the shard was created, so it is far below 2^53 and exact in f64.
+        let elapsed = if self.held { 0.0 } else { (edge_now - self.s).max(0.0) };
+        let left = ends_at as f64 - (self.now as f64 + elapsed);
         if left <= 0.0 {
             return Some(Shown::Closing);
         }
@@ -118,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_not_a_sample() {
+    fn ignores_invalid_samples() {
         let mut edge = EdgeClock::new();
         edge.pong(10.0, 5.0, 9.0);
         edge.pong(0.0, f64::NAN, 1.0);
@@ -126,9 +128,9 @@ mod tests {
     }
 
     #[test]
-    fn the_number_counts_freezes_and_closes() {
+    fn countdown_runs_freezes_and_closes() {
         let mut edge = EdgeClock::new();
-        edge.pong(0.0, 1_000.0, 0.0); // edge time = ours + 1000
+        edge.pong(0.0, 1_000.0, 0.0); // edge time = local + 1000
         let counting = Countdown {
             ends_at: Some(60_000),
             now: 50_000,
@@ -137,7 +139,7 @@ mod tests {
             held: false,
         };
         let held = Countdown { held: true, ..counting };
-        // (our time, countdown, what is drawn)
+        // (local time, countdown, expected display)
         let left = |left_ms, held| {
             Some(Shown::Left {
                 left_ms,

@@ -1,19 +1,19 @@
-//! Seeded randomness for bots, jitter and plans: the same seed rolls the same, with any version of any library.
+//! A seeded random number generator (SplitMix64) for bots, jitter and test plans.
 //!
-//! SplitMix64: eight lines, no state but a counter, good enough for everything but secrets.
+//! It is implemented here so that a seed gives the same sequence regardless of library versions.
 
-/// A seeded source of numbers. Not for secrets.
+/// A seeded pseudo-random number generator. Not cryptographically secure.
 #[derive(Clone, Debug)]
 pub struct Dice(u64);
 
 impl Dice {
-    /// Dice that roll what `seed` says.
+    /// Creates a generator from a seed.
     #[must_use]
     pub fn new(seed: u64) -> Dice {
         Dice(seed)
     }
 
-    /// Other dice, decided by these and `salt`: one per bot, so that one bot's rolls don't shift another's.
+    /// Derives an independent generator from this one and `salt`, so that one bot's draws do not affect another's.
     #[must_use]
     pub fn fork(&self, salt: u64) -> Dice {
         let mut forked = Dice(self.0 ^ salt.wrapping_mul(0xd6e8_feb8_6659_fd93));
@@ -21,7 +21,7 @@ impl Dice {
         forked
     }
 
-    /// 64 even bits.
+    /// Returns 64 uniformly distributed bits.
     pub fn roll(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -32,7 +32,7 @@ impl Dice {
 
     /// A number in `0..n`; 0 if `n` is 0.
     pub fn below(&mut self, n: u64) -> u64 {
-        // The bias of a 64-bit multiply is below 2^-32 for every n that we use.
+        // The bias of multiply-shift reduction is below 2^-32 for every n used here.
         ((u128::from(self.roll()) * u128::from(n)) >> 64) as u64
     }
 
@@ -41,12 +41,12 @@ impl Dice {
         from.saturating_add(self.below(to.saturating_sub(from).saturating_add(1)))
     }
 
-    /// True in `percent` of 100 rolls.
+    /// True with a probability of `percent` in 100.
     pub fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
 
-    /// One of `items`; `None` if there are none.
+    /// A random element, or `None` if `items` is empty.
     pub fn pick<'a, T>(&mut self, items: &'a [T]) -> Option<&'a T> {
         items.get(self.below(items.len() as u64) as usize)
     }
@@ -70,34 +70,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_seed_rolls_the_same_forever() {
-        // Golden: a plan's seed must mean the same run in every release.
-        let mut dice = Dice::new(1);
-        assert_eq!(
-            [dice.roll(), dice.roll()],
-            [0x910a_2dec_8902_5cc1, 0xbeeb_8da1_658e_ec67]
-        );
+    fn a_seed_gives_a_fixed_sequence() {
+        // Golden values: a recorded seed must replay the same run in every release.
+        let mut rng = Dice::new(1);
+        assert_eq!([rng.roll(), rng.roll()], [0x910a_2dec_8902_5cc1, 0xbeeb_8da1_658e_ec67]);
         assert_eq!(Dice::new(7).id("k-"), Dice::new(7).id("k-"));
     }
 
     #[test]
     fn numbers_stay_in_their_range() {
-        let mut dice = Dice::new(3);
-        assert_eq!(dice.below(0), 0);
+        let mut rng = Dice::new(3);
+        assert_eq!(rng.below(0), 0);
         for _ in 0..1000 {
-            assert!(dice.below(7) < 7);
-            assert!((5..=9).contains(&dice.between(5, 9)));
+            assert!(rng.below(7) < 7);
+            assert!((5..=9).contains(&rng.between(5, 9)));
         }
-        assert_eq!(dice.between(4, 4), 4);
-        assert_eq!(dice.pick::<u8>(&[]), None);
+        assert_eq!(rng.between(4, 4), 4);
+        assert_eq!(rng.pick::<u8>(&[]), None);
     }
 
     #[test]
     fn forks_differ_and_leave_their_parent_alone() {
-        let dice = Dice::new(11);
-        assert_ne!(dice.fork(1).roll(), dice.fork(2).roll());
-        let mut again = dice.clone();
-        assert_eq!(dice.fork(9).roll(), again.fork(9).roll());
+        let rng = Dice::new(11);
+        assert_ne!(rng.fork(1).roll(), rng.fork(2).roll());
+        let mut again = rng.clone();
+        assert_eq!(rng.fork(9).roll(), again.fork(9).roll());
         assert_ne!(again.roll(), 0);
     }
 }

@@ -1,19 +1,19 @@
-//! Rushroom's client: what users may link. HTTP for what happens once, one WebSocket for what goes on, and bots on top.
+//! The Rust client library of Rushroom: the HTTP API, a reconnecting WebSocket for live auctions, WHIP and WHEP clients
+//! (feature `media`), and bots built on them.
 //!
 //! ```text
-//!   Bidder, Chatter, Watcher          bots: seeded, bounded
+//!   Bidder, Chatter, Watcher          seeded bots
 //!        |            |
 //!        v            v
-//!      Api          Socket ---- Countdown (EdgeClock: pings -> edge time)
-//!   (problems as   (bids repeated with the same id until a verdict;
-//!    typed errors)   reconnects elsewhere, resumes by epoch and offset)
+//!      Api          Socket ---- Countdown (EdgeClock estimates the server's time from pings)
+//!   (typed errors,  (retries bids with the same id, fails over to
+//!    retries)        another node, resumes by epoch and offset)
 //! ```
 //!
-//! One rule runs through all of it: *an unknown outcome is no failure*. A bid whose answer was lost is sent again under
-//! the same id, here or at another node, until a verdict comes or the caller's patience ends; then the error says
-//! `Unknown`, never "refused".
+//! An unknown outcome is not a rejection. A bid whose response was lost is retried with the same idempotency key, on
+//! any node, until a verdict arrives or the timeout expires. The error is then `Unknown`, never `Refused`.
 //!
-//! Deliberately absent: the auction's rules. The server judges; a client that judged too would disagree one day.
+//! The client does not implement the auction rules. Only the server validates bids, so the two cannot disagree.
 
 pub mod api;
 pub mod bidders;

@@ -1,21 +1,20 @@
-//! One WebSocket that stays: joins, bids and chat go in, notices come out, and what happens to connections in between
-//! is the socket's business.
+//! A reconnecting WebSocket client. The caller joins auctions, bids and chats through a [`Socket`] handle, and receives
+//! [`Notice`]s. A background task handles reconnection, resumption and retries.
 //!
 //! ```text
-//!   caller            Socket (handle)        task                          edge nodes
-//!     | bid(a, 500, id) |--- Ask (bounded) --->|--- {t:"bid"} ------------> node 1  x  dies
-//!     |                 |                      |--- hello, join from (epoch, offset), bid again, same id --> node 2
-//!     | <--- verdict ---|<--- oneshot ---------|<-- {t:"verdict"} ---------
-//!     | <=== Notices (bounded) ================|<-- events, clock, chat
+//!   caller            Socket (handle)          task                      edge nodes
+//!     | bid(a, 500, id) |-- Request (bounded) -->|--- {t:"bid"} --------> node 1 (crashes)
+//!     |                 |                        |--- hello, join from (epoch, offset), same bid --> node 2
+//!     | <--- verdict ---|<-------- oneshot ------|<-- {t:"verdict"} -----
+//!     | <=== Notices (bounded) ==================|<-- events, clock, chat
 //! ```
 //!
-//! Why one task owns everything: joins, positions and unanswered bids must be re-sent as one consistent whole after a
-//! reconnect; with two owners one of them would be late. Why notices have a bound that *blocks*: a consumer that is slow
-//! makes this socket slow, and the edge knows what to do with a slow socket; dropping here would be a gap unseen.
-//! Whoever wants no notices drops the receiver.
+//! One task owns all state, so that subscriptions, feed positions and pending bids are re-sent consistently after a
+//! reconnect. The notice channel applies backpressure instead of dropping, which would cause undetected gaps. The edge
+//! handles slow clients itself. A caller that needs no notices drops the receiver.
 //!
-//! Deliberately absent: interpretation. Every event is passed on as it came, repeats and gaps included (a harness wants
-//! to see them); a gap is told and answered by a resume.
+//! Events are passed on as received, including duplicates and gaps, so that a test harness can see them. A gap is
+//! reported and triggers a resume.
 
 mod link;
 mod open;
@@ -33,36 +32,36 @@ use std::{
 };
 use tokio::sync::{mpsc, oneshot};
 
-/// How a socket behaves.
+/// Configuration of a [`Socket`].
 #[derive(Clone, Debug)]
 pub struct SocketOptions {
-    /// Base URLs (`http://host:port`) of the nodes to connect to, in this order.
+    /// Base URLs of the nodes (`http://host:port`), in failover order.
     pub nodes: Vec<String>,
-    /// Which of them first.
+    /// Index of the node to try first.
     pub first: usize,
-    /// Whom the socket speaks for; `None`: a watcher without a name.
+    /// Bearer token, or `None` for an anonymous viewer.
     pub token: Option<String>,
-    /// A ping this often; also the tick of the offset estimate.
+    /// Ping interval. Pings also sample the clock offset.
     pub ping_every: Duration,
-    /// Silence for this long: the connection is dead.
+    /// The connection counts as dead after this long without a message.
     pub silence_max: Duration,
-    /// Connecting may take this long.
+    /// Connect timeout.
     pub connect_max: Duration,
-    /// Wait before the next node: at least this, doubled at each failure …
+    /// Initial reconnect backoff, doubled after each failure.
     pub backoff_min: Duration,
-    /// … up to this; each wait is jittered.
+    /// Maximum reconnect backoff. Every delay is jittered.
     pub backoff_max: Duration,
-    /// A bid without an answer is sent again after this (the edge answers within 5 s).
+    /// A bid without a response is re-sent after this long. The edge responds within 5 s.
     pub resend_after: Duration,
-    /// A bid without a verdict after this is `BidError::Unknown`.
+    /// A bid without a verdict fails with [`BidError::Unknown`] after this long.
     pub bid_patience: Duration,
-    /// Asks that wait for the task.
+    /// Capacity of the request queue from the handles to the task.
     pub asks_max: usize,
-    /// Bids without a verdict.
+    /// Maximum number of bids awaiting a verdict.
     pub bids_max: usize,
-    /// Notices that wait for the caller.
+    /// Capacity of the notice channel.
     pub notices_max: usize,
-    /// Of the jitter.
+    /// RNG seed for jitter.
     pub seed: u64,
 }
 
@@ -87,161 +86,161 @@ impl Default for SocketOptions {
     }
 }
 
-/// A place in an auction's feed.
+/// A position in an auction's event feed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Position {
-    /// Of the feed.
+    /// Feed epoch.
     pub epoch: u64,
-    /// The newest version seen.
+    /// Sequence number of the last event received.
     pub offset: u64,
 }
 
 /// Why a bid has no verdict.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum BidError {
-    /// Refused before a shard judged it (not signed in, too many requests, not understood).
+    /// The edge rejected the bid before it reached a shard: unauthenticated, rate-limited or malformed.
     #[error("refused: {}", .0.code)]
     Refused(Box<Problem>),
-    /// It may or may not have been accepted. The same id may be sent again.
+    /// The bid may or may not have been accepted. It is safe to retry with the same id.
     #[error("outcome unknown")]
     Unknown,
-    /// Too many bids of this socket wait already; certainly not sent.
+    /// Too many bids are pending on this socket. This one was not sent.
     #[error("too many bids wait")]
     Full,
-    /// The socket is closed; a bid under way has an unknown outcome.
+    /// The socket is closed. The outcome of an in-flight bid is unknown.
     #[error("the socket is closed")]
     Closed,
 }
 
-/// What a socket tells. `at`: when it was read off the wire.
+/// An event from a [`Socket`].
 #[derive(Clone, Debug)]
 pub enum Notice {
-    /// Connected, and greeted by this node.
+    /// A connection was established.
     Opened {
-        /// The node.
+        /// Node id.
         node: u64,
-        /// Its region.
+        /// The node's region.
         region: String,
-        /// When.
+        /// When the socket observed it.
         at: Instant,
     },
-    /// The connection ended; another is tried unless `last`.
+    /// The connection was lost. The socket reconnects unless `last` is set.
     Lost {
-        /// The close code, if the edge gave one.
+        /// The close code, if the edge sent one.
         code: Option<u16>,
-        /// The socket gives up: coming back unchanged is useless.
+        /// Whether the socket gives up, because reconnecting with the same token or request would fail again.
         last: bool,
-        /// When.
+        /// When the socket observed it.
         at: Instant,
     },
     /// A join was sent.
     Joining {
-        /// The auction.
+        /// Auction id.
         a: String,
-        /// Resume from here.
+        /// The position to resume from.
         from: Option<Position>,
-        /// When.
+        /// When the socket observed it.
         at: Instant,
     },
-    /// Start from this.
+    /// A snapshot, which replaces the caller's state of the auction.
     Snap {
-        /// The auction.
+        /// Auction id.
         a: String,
-        /// Its place in the feed.
+        /// The snapshot's feed position.
         position: Position,
-        /// The auction then.
+        /// The auction at that position.
         auction: Box<Auction>,
-        /// Newest events up to it, for display.
+        /// The latest events up to that position, for display.
         recent: Vec<Event>,
-        /// When.
+        /// When the socket observed it.
         at: Instant,
     },
-    /// The resume is complete.
+    /// The subscription resumed without a snapshot.
     Resumed {
-        /// The auction.
+        /// Auction id.
         a: String,
-        /// Events after this follow.
+        /// Events after this position follow.
         position: Position,
-        /// When.
+        /// When the socket observed it.
         at: Instant,
     },
-    /// The next event, as it came.
+    /// An event, as received.
     Event {
-        /// The auction.
+        /// Auction id.
         a: String,
-        /// What happened.
+        /// The event.
         event: Box<Event>,
-        /// When.
+        /// When the socket observed it.
         at: Instant,
     },
-    /// Events are missing between `have` and `got`; a resume was sent.
+    /// Events are missing between `have` and `got`. The socket resumes from `have`.
     Gap {
-        /// The auction.
+        /// Auction id.
         a: String,
-        /// Last version in order.
+        /// The last sequence number received in order.
         have: u64,
-        /// The version that came.
+        /// The sequence number that arrived instead.
         got: u64,
     },
-    /// The definition changed.
+    /// The auction's definition changed.
     Changed {
-        /// The auction.
+        /// Auction id.
         a: String,
-        /// The auction now.
+        /// The updated auction.
         auction: Box<Auction>,
     },
-    /// Newest values for a slow socket.
+    /// The latest values, sent instead of events to a slow client.
     State {
-        /// The auction.
+        /// Auction id.
         a: String,
         /// Visible price.
         price: u64,
-        /// Least next bid.
+        /// Minimum next bid.
         least: u64,
-        /// Version.
+        /// The auction's version.
         seq: u64,
     },
-    /// The shard's clock; `Socket::countdown` has it already.
+    /// A reading of the shard clock. [`Socket::countdown`] already reflects it.
     Clock {
-        /// The auction.
+        /// Auction id.
         a: String,
-        /// The reading.
+        /// The updated countdown.
         countdown: Countdown,
-        /// When.
+        /// When the socket observed it.
         at: Instant,
     },
-    /// A line of chat.
+    /// A chat message.
     Chat {
-        /// The auction.
+        /// Auction id.
         a: String,
-        /// The line.
+        /// The message.
         line: ChatLine,
-        /// When.
+        /// When the socket observed it.
         at: Instant,
     },
-    /// How many watch.
+    /// The viewer count.
     Counts {
-        /// The auction.
+        /// Auction id.
         a: String,
-        /// Viewers.
+        /// Number of viewers.
         viewers: u64,
     },
-    /// The edge refused something that nobody waits for.
+    /// The edge rejected a message other than a pending bid.
     Problem {
-        /// What is wrong.
+        /// The error.
         problem: Box<Problem>,
-        /// The auction it was about.
+        /// The auction that the message named.
         a: Option<String>,
-        /// The id it had.
+        /// The message's id.
         id: Option<String>,
     },
 }
 
-/// The notices of a socket, in order. Dropping it is fine: the socket goes on without.
+/// A socket's notices, in order. The socket keeps working if this is dropped.
 pub type Notices = mpsc::Receiver<Notice>;
 
-/// What the handle asks of the task.
-enum Ask {
+/// A request from a handle to the task.
+enum Request {
     Join {
         a: String,
         from: Option<Position>,
@@ -253,7 +252,7 @@ enum Ask {
         a: String,
         id: String,
         amount: u64,
-        answer: oneshot::Sender<Result<Verdict, BidError>>,
+        reply: oneshot::Sender<Result<Verdict, BidError>>,
     },
     Chat {
         a: String,
@@ -263,7 +262,7 @@ enum Ask {
     Reconnect,
 }
 
-/// What handle and task both see.
+/// State that the task updates and the handles read.
 #[derive(Default)]
 struct Shared {
     edge: EdgeClock,
@@ -271,74 +270,82 @@ struct Shared {
     node: Option<u64>,
 }
 
-/// A handle on one socket. Cheap to clone; the socket closes with the last handle.
+/// A handle to a socket. Cheap to clone. The socket closes when the last handle is dropped.
 #[derive(Clone)]
 pub struct Socket {
-    asks: mpsc::Sender<Ask>,
+    requests: mpsc::Sender<Request>,
     shared: Arc<Mutex<Shared>>,
-    born: Instant,
+    origin: Instant,
 }
 
 impl Socket {
-    /// Opens a socket: connects in the background, for as long as a handle lives.
+    /// Opens a socket. It connects and reconnects in the background for as long as a handle exists.
     #[must_use]
     pub fn open(options: SocketOptions) -> (Socket, Notices) {
-        let (asks, inbox) = mpsc::channel(options.asks_max.max(1));
-        let (notices, outbox) = mpsc::channel(options.notices_max.max(1));
-        let (shared, born) = (Arc::new(Mutex::new(Shared::default())), Instant::now());
-        tokio::spawn(task::Task::new(options, inbox, notices, shared.clone(), born).run());
-        (Socket { asks, shared, born }, outbox)
+        let (requests, inbox) = mpsc::channel(options.asks_max.max(1));
+        let (notices, receiver) = mpsc::channel(options.notices_max.max(1));
+        let (shared, origin) = (Arc::new(Mutex::new(Shared::default())), Instant::now());
+        tokio::spawn(task::Task::new(options, inbox, notices, shared.clone(), origin).run());
+        (
+            Socket {
+                requests,
+                shared,
+                origin,
+            },
+            receiver,
+        )
     }
 
-    /// Follows an auction from now on, through every reconnect.
+    /// Subscribes to an auction. The subscription survives reconnects.
     pub async fn join(&self, auction: &str) {
         let _ = self
-            .asks
-            .send(Ask::Join {
+            .requests
+            .send(Request::Join {
                 a: auction.into(),
                 from: None,
             })
             .await;
     }
 
-    /// Follows an auction from after `position`.
+    /// Subscribes to an auction, resuming after `position`.
     pub async fn join_from(&self, auction: &str, position: Position) {
         let _ = self
-            .asks
-            .send(Ask::Join {
+            .requests
+            .send(Request::Join {
                 a: auction.into(),
                 from: Some(position),
             })
             .await;
     }
 
-    /// Stops following.
+    /// Unsubscribes from an auction.
     pub async fn leave(&self, auction: &str) {
-        let _ = self.asks.send(Ask::Leave { a: auction.into() }).await;
+        let _ = self.requests.send(Request::Leave { a: auction.into() }).await;
     }
 
-    /// Bids, and waits for the verdict: across reconnects, under the same id. A refusal is a verdict (`ok: false`).
+    /// Places a bid and waits for its verdict, retrying with the same id across reconnects. A rejected bid is a verdict
+    /// with `ok: false`.
     ///
     /// # Errors
-    /// There is no verdict: `BidError` says why.
+    /// [`BidError`] says why there is no verdict.
     pub async fn bid(&self, auction: &str, amount: u64, id: &str) -> Result<Verdict, BidError> {
-        let (answer, verdict) = oneshot::channel();
-        let ask = Ask::Bid {
+        let (reply, verdict) = oneshot::channel();
+        let request = Request::Bid {
             a: auction.into(),
             id: id.into(),
             amount,
-            answer,
+            reply,
         };
-        self.asks.send(ask).await.map_err(|_| BidError::Closed)?;
+        self.requests.send(request).await.map_err(|_| BidError::Closed)?;
         verdict.await.unwrap_or(Err(BidError::Closed))
     }
 
-    /// Says a line. It comes back as a `Notice::Chat` when it has its place; it is sent again after a reconnect until
-    /// then, under the same id.
+    /// Sends a chat message. It is re-sent with the same id after each reconnect, until it comes back as a
+    /// [`Notice::Chat`].
     pub async fn chat(&self, auction: &str, id: &str, text: &str) {
         let _ = self
-            .asks
-            .send(Ask::Chat {
+            .requests
+            .send(Request::Chat {
                 a: auction.into(),
                 id: id.into(),
                 text: text.into(),
@@ -346,9 +353,9 @@ impl Socket {
             .await;
     }
 
-    /// Drops the connection and takes the next node: what a bad network does, on purpose.
+    /// Drops the connection and connects to the next node, to simulate a network failure.
     pub async fn reconnect(&self) {
-        let _ = self.asks.send(Ask::Reconnect).await;
+        let _ = self.requests.send(Request::Reconnect).await;
     }
 
     /// The node that this socket is connected to.
@@ -357,7 +364,7 @@ impl Socket {
         self.shared.lock().node
     }
 
-    /// An auction's countdown and the edge's clock to draw it with, as of now.
+    /// An auction's current countdown, and the edge clock needed to display it.
     #[must_use]
     pub fn countdown(&self, auction: &str) -> Option<(Countdown, EdgeClock)> {
         let shared = self.shared.lock();
@@ -367,16 +374,16 @@ impl Socket {
             .map(|countdown| (*countdown, shared.edge.clone()))
     }
 
-    /// Our time on this socket's scale: what `Countdown::shown` wants as `t`.
+    /// Local time in ms on this socket's scale, which is the `t` for [`Countdown::shown`].
     #[must_use]
     pub fn time(&self) -> f64 {
-        ms(self.born, Instant::now())
+        ms(self.origin, Instant::now())
     }
 
-    /// Whether the socket gave up.
+    /// Whether the socket has given up.
     #[must_use]
     pub fn is_closed(&self) -> bool {
-        self.asks.is_closed()
+        self.requests.is_closed()
     }
 }
 

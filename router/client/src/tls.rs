@@ -1,12 +1,12 @@
-//! HTTP clients whose TLS is by `ring`, the crypto library of everything here.
+//! TLS setup for HTTP clients, with `ring` as the rustls crypto provider.
 
-/// What [`reqwest`] builds a client from, once [`ready`] was called.
+/// Returns a [`reqwest`] client builder, after calling [`ready`].
 pub fn http() -> reqwest::ClientBuilder {
     ready();
     reqwest::Client::builder()
 }
 
-/// Names `ring` as the process' TLS crypto, unless one was named before. [`reqwest`] panics in a process that has none.
+/// Installs `ring` as the process-wide rustls provider, unless one is installed. [`reqwest`] panics without one.
 pub fn ready() {
     let _ = rustls::crypto::ring::default_provider().install_default();
 }

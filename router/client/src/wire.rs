@@ -1,230 +1,231 @@
-//! The edge's protocol as types: one struct per object of `docs/api/`, one enum per direction of the socket.
+//! Types of the HTTP and WebSocket protocols described in `docs/api/`.
 //!
-//! Unknown fields are ignored and unknown messages become `ServerFrame::Other`: a client of today speaks with an edge of
-//! tomorrow. What the client *sends* is exact. Hashes stay text: the client compares them, it never computes with them.
+//! For forward compatibility, unknown fields are ignored and unknown messages parse as [`ServerFrame::Other`]. Hashes
+//! stay strings, because the client only compares them. Amounts are in minor currency units, and "shard time" is
+//! milliseconds on the shard's replicated clock.
 
 mod offer;
 
 pub use offer::NewAuction;
 use serde::{Deserialize, Serialize};
 
-/// How a bid cuts the time left.
+/// The rush rule: a raise cuts the time left.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Rush {
-    /// Most that one bid can cut, ppm of the time left.
+    /// Largest cut by one bid, in ppm of the time left.
     pub cut_ppm_max: u64,
-    /// Cut for a raise of 100 %, ppm of the time left.
+    /// Cut for a raise of 100%, in ppm of the time left.
     pub cut_per_raise_ppm: u64,
-    /// Never below this, ms.
+    /// A cut never leaves less time than this.
     pub floor_ms: u64,
 }
 
-/// How a late bid gives time.
+/// The soft close rule: a late bid extends the auction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SoftClose {
-    /// A bid within the last `window_ms` extends.
+    /// A bid with at most this much time left extends the auction.
     pub window_ms: u64,
-    /// The time left after it.
+    /// Time left after an extension.
     pub reset_to_ms: u64,
-    /// How often it may.
+    /// Maximum number of extensions.
     pub extensions_max: u32,
 }
 
-/// The node that takes a seller's stream in.
+/// Where a seller's live stream is published.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
 pub struct StreamAt {
-    /// The node.
+    /// The origin node.
     pub node: u64,
-    /// The stream.
+    /// Stream id.
     pub id: String,
 }
 
-/// An auction as the edge shows it.
+/// An auction's definition and current state.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Auction {
-    /// Its id.
+    /// Auction id.
     pub id: String,
     /// Version of the definition.
     pub version: u32,
-    /// Who sells.
+    /// The seller's user id.
     pub seller: String,
-    /// One line.
+    /// Single-line title.
     pub title: String,
-    /// Free text.
+    /// Free-text description.
     pub description: String,
-    /// ISO 4217.
+    /// ISO 4217 currency code.
     pub currency: String,
-    /// Least first bid.
+    /// Minimum first bid.
     pub start_price: u64,
-    /// `[from price, increment]` rows.
+    /// Bid increment table, as `[from price, increment]` rows.
     pub increments: Vec<[u64; 2]>,
-    /// Bidding time at the start.
+    /// Initial length of the countdown.
     pub duration_ms: u64,
-    /// Cut by bids.
+    /// The rush rule, if enabled.
     pub rush: Option<Rush>,
-    /// Extension by late bids.
+    /// The soft close rule, if enabled.
     pub soft_close: Option<SoftClose>,
-    /// Guests may bid.
+    /// Whether guests may bid.
     pub guests: bool,
-    /// The clock pauses while the stream is gone.
+    /// Whether the countdown pauses while the live stream is down.
     pub pause_without_stream: bool,
     /// `draft`, `scheduled`, `live`, `paused` or `closed`.
     pub phase: String,
     /// `sold`, `unsold` or `cancelled`.
     pub outcome: Option<String>,
-    /// Version of the auction.
+    /// Sequence number of the latest event, which is the auction's version.
     pub seq: u64,
     /// Visible price.
     pub price: u64,
-    /// Least next bid.
+    /// Minimum next bid.
     pub least: u64,
-    /// Who leads.
+    /// The leading bidder.
     pub leader: Option<String>,
-    /// Accepted bids.
+    /// Number of accepted bids.
     pub bids: u64,
     /// Whether the reserve is met.
     pub reserve_met: Option<bool>,
-    /// The deadline, a stamp.
+    /// The deadline in shard time.
     pub ends_at: Option<u64>,
     /// Time left while paused.
     pub left_ms: Option<u64>,
-    /// Wall time of a scheduled start.
+    /// Scheduled start in Unix milliseconds.
     pub start_at_ms: Option<u64>,
-    /// Stamp of the newest event.
+    /// Shard time of the latest event.
     pub ct: u64,
-    /// Hash of the newest event.
+    /// Hash of the latest event.
     pub h: String,
     /// The seller's stream.
     pub stream: Option<StreamAt>,
-    /// The shard that holds it.
+    /// The shard that stores the auction.
     pub shard: u32,
-    /// The shard's clock when the edge answered.
+    /// Shard time when the edge responded.
     pub now: Option<u64>,
 }
 
 impl Auction {
-    /// Over.
+    /// Whether the auction has closed.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         self.phase == "closed"
     }
 }
 
-/// One accepted change of one auction.
+/// One hash-chained change to an auction.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Event {
-    /// Version after it.
+    /// Sequence number, which is the auction's version after the event.
     pub seq: u64,
     /// `open`, `bid`, `raise`, `pause`, `resume`, `extend`, `held`, `close` or `stream`.
     pub ty: String,
-    /// Its stamp.
+    /// Shard time of the event.
     pub ct: u64,
-    /// The deadline after it.
+    /// The deadline after the event.
     pub ends_at: u64,
-    /// Whose command.
+    /// The user whose command caused it.
     pub actor: Option<String>,
-    /// That command's id.
+    /// That command's idempotency key.
     pub id: Option<String>,
-    /// Visible price after it.
+    /// Visible price after the event.
     pub price: u64,
-    /// Who leads after it.
+    /// Leading bidder after the event.
     pub leader: Option<String>,
-    /// Its hash.
+    /// The event's hash.
     pub h: String,
-    /// What stands in its line's `idem` where that isn't the id.
+    /// The `idem` value of the event's export line, if it differs from `id`.
     pub digest: Option<String>,
-    /// Who sells, of an `open`.
+    /// In an `open`, the seller.
     pub seller: Option<String>,
-    /// The seal of a hidden reserve, of an `open`.
+    /// In an `open`, the commitment to the hidden reserve.
     pub seal: Option<String>,
     /// A bid's amount.
     pub amount: Option<u64>,
-    /// Time that it cut.
+    /// Time that a bid cut.
     pub cut_ms: Option<u64>,
-    /// Time that it gave.
+    /// Time that a bid added.
     pub extended_ms: Option<u64>,
-    /// Time left, of a pause.
+    /// In a `pause`, the time left.
     pub left_ms: Option<u64>,
-    /// When a pause ends by itself.
+    /// When a pause ends automatically.
     pub until: Option<u64>,
-    /// Length of a declared pause, extension or hold.
+    /// Length in ms of a timed pause, an extension or a clock stall.
     pub dms: Option<u64>,
-    /// How it closed.
+    /// In a `close`, the outcome.
     pub outcome: Option<String>,
-    /// The stream's node.
+    /// In a `stream`, the origin node.
     pub node: Option<u64>,
-    /// The stream.
+    /// In a `stream`, the stream id.
     pub stream: Option<String>,
 }
 
-/// The final answer to a command.
+/// The final response to a command.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Verdict {
-    /// Accepted.
+    /// Whether the command was accepted.
     pub ok: bool,
-    /// Why not.
+    /// The error code, if it was rejected.
     pub code: Option<String>,
-    /// The version it made or saw.
+    /// The auction version that the command created, or was rejected at.
     pub seq: u64,
     /// Price at that version.
     pub price: u64,
-    /// Least next bid at that version.
+    /// Minimum next bid at that version.
     pub least: u64,
-    /// Who led at that version.
+    /// Leading bidder at that version.
     pub leader: Option<String>,
     /// Phase at that version.
     pub phase: String,
-    /// The stamp it was judged at.
+    /// Shard time at which the command was decided.
     pub ct: u64,
     /// Deadline at that version.
     pub ends_at: Option<u64>,
     /// Hash at that version.
     pub h: String,
-    /// The verdict of an earlier sending, remembered.
+    /// Whether this is the stored verdict of an earlier attempt with the same key.
     pub dup: bool,
 }
 
-/// A line of chat.
+/// A chat message.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct ChatLine {
-    /// Order holds within one.
+    /// Messages are ordered only within one chat epoch.
     pub chat_epoch: u64,
-    /// Place in the order.
+    /// Sequence number within the epoch.
     pub cseq: u64,
-    /// Who.
+    /// The sender's user id.
     pub from: String,
-    /// Their shown name.
+    /// The sender's display name.
     pub name: String,
-    /// The sender's id of the line.
+    /// Message id chosen by the sender.
     pub id: String,
-    /// What.
+    /// The text.
     pub text: String,
 }
 
-/// RFC 9457 problem details, with our code.
+/// RFC 9457 problem details, with a machine-readable code.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Problem {
-    /// A reason of the one table, or `bad_request`, `too_large`, `unsupported`, `timeout`, `unavailable`.
+    /// A rejection reason, or `bad_request`, `too_large`, `unsupported`, `timeout` or `unavailable`.
     pub code: String,
     /// HTTP status.
     pub status: u16,
-    /// For people.
+    /// Human-readable summary.
     pub title: String,
-    /// For people, more.
+    /// Human-readable explanation.
     pub detail: String,
-    /// The verdict behind it, if a shard judged.
+    /// The verdict, if a shard rejected the command.
     pub verdict: Option<Verdict>,
-    /// When to send it again with the same id, ms, if the edge says so (`busy`).
+    /// With `busy`, how long to wait before retrying with the same key.
     pub retry_after_ms: Option<u64>,
 }
 
 impl Problem {
-    /// Whether the command may still be accepted: asking again with the same id is right, telling the user "no" is wrong.
+    /// Whether the outcome is still open. If so, retry with the same key instead of reporting a rejection.
     #[must_use]
     pub fn is_open(&self) -> bool {
         matches!(self.code.as_str(), "timeout" | "unavailable" | "busy" | "")
@@ -234,30 +235,30 @@ impl Problem {
 /// A page of a list.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
 pub struct Page<T> {
-    /// What is on it.
+    /// The items of this page.
     pub items: Vec<T>,
-    /// Where the next one starts (a cursor, or a number for events).
+    /// Start of the next page: a cursor, or a sequence number for events.
     #[serde(default)]
     pub next: Option<serde_json::Value>,
 }
 
 impl<T> Page<T> {
-    /// What the next page is asked for with; none: that was all.
+    /// The cursor for the next page, or `None` on the last page.
     #[must_use]
     pub fn cursor(&self) -> Option<&str> {
         self.next.as_ref()?.as_str()
     }
 }
 
-/// A signed-in person.
+/// A signed-in user.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct User {
-    /// Their id: the `actor` and `leader` of events.
+    /// User id, as used for `actor` and `leader` in events.
     pub id: String,
-    /// Shown name.
+    /// Display name.
     pub name: String,
-    /// What they may be.
+    /// The user's roles.
     pub roles: Vec<String>,
 }
 
@@ -265,22 +266,22 @@ pub struct User {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Cluster {
-    /// The node that answered.
+    /// The responding node.
     pub me: u64,
-    /// A demo: `stop` works.
+    /// Whether this is a demo cluster, whose nodes can be stopped through the API.
     pub demo: bool,
-    /// Of the map.
+    /// Epoch of the cluster map.
     pub epoch: u64,
     /// The nodes.
     pub nodes: Vec<ClusterNode>,
     /// The shards.
     pub shards: Vec<ClusterShard>,
-    /// Live streams at the answering node.
+    /// Live streams at the responding node.
     pub streams: Vec<ClusterStream>,
 }
 
 impl Cluster {
-    /// Who leads `shard`, as far as the answering node knows.
+    /// The leader of `shard`, as known to the responding node.
     #[must_use]
     pub fn leader(&self, shard: u32) -> Option<u64> {
         self.shards.iter().find(|s| s.id == shard).and_then(|s| s.leader)
@@ -291,7 +292,7 @@ impl Cluster {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct ClusterNode {
-    /// Its id.
+    /// Node id.
     pub id: u64,
     /// Failure domain.
     pub zone: String,
@@ -299,267 +300,269 @@ pub struct ClusterNode {
     pub region: String,
     /// Base URL for clients.
     pub http: String,
-    /// The answering node hears it.
+    /// Whether the responding node receives its heartbeats.
     pub alive: bool,
-    /// Share of shards.
+    /// Relative share of shards.
     pub weight: u32,
 }
 
-/// A shard of the cluster, and the answering node's own replica of it.
+/// A shard, with the state of the responding node's replica.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct ClusterShard {
-    /// Its id.
+    /// Shard id.
     pub id: u32,
-    /// Who leads.
+    /// The leader's node id.
     pub leader: Option<u64>,
-    /// The own replica's term.
+    /// The local replica's Raft term.
     pub term: Option<u64>,
-    /// Who holds it.
+    /// The nodes that hold a replica.
     pub replicas: Vec<u64>,
-    /// Live auctions in it.
+    /// Number of live auctions.
     pub auctions_live: u64,
-    /// The clock, as the own replica has it.
+    /// Shard time at the local replica.
     pub now: Option<u64>,
-    /// Real time that did not count.
+    /// Total real time that the shard clock did not count because of stalls.
     pub held_total_ms: Option<u64>,
-    /// The own replica's role.
+    /// The local replica's Raft role.
     pub role: Option<String>,
-    /// The own replica's applied index.
+    /// The local replica's applied log index.
     pub applied: Option<u64>,
-    /// Whose lanes the last offices found behind, by the own replica.
+    /// Auctions whose command queues were backlogged at the start of recent leader epochs.
     pub behind: Vec<ClusterBehind>,
 }
 
-/// An auction whose lane was behind when an office was taken: in that office's grace its bids are stamped with less than
-/// the clock reads.
+/// An auction whose command queue was backlogged when a leader epoch began. During that epoch's grace period, its bids
+/// get timestamps earlier than the shard clock.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct ClusterBehind {
-    /// The office.
+    /// Raft term of the leader epoch.
     pub term: u64,
-    /// The office, within the term.
+    /// Number of the leader epoch within the term.
     pub turn: u32,
-    /// Where the clock stood in its grace.
+    /// Shard time during the grace period.
     pub base: u64,
-    /// The auction.
+    /// Auction id.
     pub auction: String,
-    /// From where on its bids were stamped.
+    /// Shard time from which the auction's bids were timestamped.
     pub stamp: u64,
-    /// Its version then.
+    /// The auction's version at that time.
     pub seq: u64,
 }
 
-/// A live stream at the answering node.
+/// A live stream at the responding node.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct ClusterStream {
-    /// Its auction.
+    /// Auction id.
     pub auction: String,
-    /// The node that takes it in.
+    /// The origin node.
     pub node: u64,
-    /// Viewers there.
+    /// Number of viewers there.
     pub viewers: u64,
 }
 
-/// What a client says on its socket.
+/// A WebSocket message from client to server.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 #[serde(tag = "t", rename_all = "lowercase")]
 pub enum ClientFrame<'a> {
-    /// Signs in.
+    /// Authenticates the connection.
     Hello {
-        /// The token.
+        /// Bearer token.
         token: &'a str,
     },
-    /// Follows an auction.
+    /// Subscribes to an auction.
     Join {
-        /// The auction.
+        /// Auction id.
         a: &'a str,
-        /// Resume: of this feed.
+        /// Feed epoch to resume in.
         #[serde(skip_serializing_if = "Option::is_none")]
         epoch: Option<u64>,
-        /// Resume: after this version.
+        /// Sequence number to resume after.
         #[serde(skip_serializing_if = "Option::is_none")]
         offset: Option<u64>,
     },
-    /// Stops following.
+    /// Unsubscribes from an auction.
     Leave {
-        /// The auction.
+        /// Auction id.
         a: &'a str,
     },
-    /// Bids.
+    /// Places a bid.
     Bid {
-        /// The auction.
+        /// Auction id.
         a: &'a str,
         /// The idempotency key.
         id: &'a str,
-        /// Minor units.
+        /// Amount in minor units.
         amount: u64,
-        /// A stamp of the auction's clock from when the id was first sent.
+        /// The latest shard time that the client had seen when it first sent this key.
         #[serde(skip_serializing_if = "Option::is_none")]
         sent: Option<u64>,
     },
-    /// Says a line.
+    /// Sends a chat message.
     Chat {
-        /// The auction.
+        /// Auction id.
         a: &'a str,
-        /// The line's id.
+        /// Message id, for deduplication.
         id: &'a str,
-        /// What.
+        /// The text.
         text: &'a str,
     },
-    /// Asks the edge's time.
+    /// Requests the edge's time.
     Ping {
-        /// Given back.
+        /// Echoed in the pong.
         c: u64,
     },
 }
 
-/// What an edge says on a socket.
+/// A WebSocket message from server to client.
 #[derive(Clone, PartialEq, Debug, Deserialize)]
 #[serde(tag = "t", rename_all = "lowercase")]
 pub enum ServerFrame {
-    /// Who answers; who we are.
+    /// Identifies the node and the signed-in user.
     Hello {
-        /// The node.
+        /// Node id.
         node: u64,
-        /// Its region.
+        /// The node's region.
         #[serde(default)]
         region: String,
-        /// Who we are, after signing in.
+        /// The user, once authenticated.
         user: Option<User>,
         /// The edge's time.
         s: f64,
     },
-    /// Forget what you had: start from here.
+    /// A snapshot, which replaces the client's state of the auction.
     Snap {
-        /// The auction.
+        /// Auction id.
         a: String,
-        /// Of the feed.
+        /// Feed epoch.
         epoch: u64,
-        /// Its version.
+        /// Sequence number of the snapshot.
         offset: u64,
-        /// The auction then.
+        /// The auction at that version.
         auction: Box<Auction>,
         /// The newest events up to `offset`.
         #[serde(default)]
         recent: Vec<Event>,
     },
-    /// The resume is complete.
+    /// The subscription resumed without a snapshot.
     Resumed {
-        /// The auction.
+        /// Auction id.
         a: String,
-        /// Of the feed.
+        /// Feed epoch.
         epoch: u64,
-        /// Events after this follow.
+        /// Events after this sequence number follow.
         offset: u64,
     },
     /// The next event.
     Event {
-        /// The auction.
+        /// Auction id.
         a: String,
-        /// What happened.
+        /// The event.
         event: Box<Event>,
     },
-    /// The definition changed before it was live.
+    /// The auction's definition changed before it went live.
     Changed {
-        /// The auction.
+        /// Auction id.
         a: String,
-        /// The auction now.
+        /// The updated auction.
         auction: Box<Auction>,
     },
-    /// Newest values: events were coalesced, a `snap` follows.
+    /// The latest values, sent when events were coalesced for a slow client. A snapshot follows.
     State {
-        /// The auction.
+        /// Auction id.
         a: String,
         /// Visible price.
         price: u64,
-        /// Least next bid.
+        /// Minimum next bid.
         least: u64,
-        /// Who leads.
+        /// The leading bidder.
         leader: Option<String>,
         /// The deadline.
         ends_at: Option<u64>,
-        /// Version.
+        /// The auction's version.
         seq: u64,
     },
     /// At edge time `s` the shard's clock read `now`.
     Clock {
-        /// The auction.
+        /// Auction id.
         a: String,
-        /// The reading.
+        /// Shard time.
         now: u64,
         /// The deadline.
         ends_at: Option<u64>,
         /// Edge time of the reading.
         s: f64,
-        /// Its error.
+        /// Error bound of the reading.
         err_ms: f64,
-        /// Freeze the number.
+        /// Whether the shard clock is stalled.
         held: bool,
     },
-    /// The answer to a bid.
+    /// The response to a bid.
     Verdict {
-        /// The auction.
+        /// Auction id.
         a: String,
-        /// The bid's id.
+        /// The bid's idempotency key.
         id: String,
-        /// Judged.
+        /// The shard's verdict.
         verdict: Option<Verdict>,
-        /// Refused before a shard judged, or not yet known.
+        /// Set instead if the edge rejected the bid or its outcome is unknown.
         problem: Option<Problem>,
     },
-    /// A line of chat.
+    /// A chat message.
     Chat {
-        /// The auction.
+        /// Auction id.
         a: String,
-        /// The line.
+        /// The message.
         chat: ChatLine,
     },
-    /// How many watch.
+    /// The viewer count.
     Counts {
-        /// The auction.
+        /// Auction id.
         a: String,
-        /// Viewers.
+        /// Number of viewers.
         viewers: u64,
     },
-    /// The edge's time.
+    /// The response to a ping.
     Pong {
-        /// What we sent.
+        /// The ping's `c`.
         c: u64,
         /// The edge's time.
         s: f64,
     },
-    /// A frame was not understood, or refused.
+    /// A message was malformed or rejected.
     Problem {
-        /// What is wrong.
+        /// The error.
         problem: Problem,
-        /// The auction it was about.
+        /// The auction that the message named.
         a: Option<String>,
-        /// The id it had.
+        /// The message's id.
         id: Option<String>,
     },
-    /// Something that this client doesn't know.
+    /// A message type that this client does not know.
     #[serde(other)]
     Other,
 }
 
 impl ServerFrame {
-    /// Reads a frame. Verdicts are read straight: by its tag, a frame is first taken apart into values and then put together
-    /// again, and most of what a busy bidder hears are verdicts.
+    /// Parses a message.
+    ///
+    /// Verdicts, which dominate a busy bidder's traffic, take a fast path that avoids the buffering serde does for
+    /// internally tagged enums.
     ///
     /// # Errors
-    /// When it isn't a frame of the protocol.
+    /// Fails if the text is not a valid protocol message.
     pub fn parse(text: &str) -> Result<ServerFrame, serde_json::Error> {
         #[derive(Deserialize)]
-        struct Straight {
+        struct VerdictFrame {
             a: String,
             id: String,
             verdict: Option<Verdict>,
             problem: Option<Problem>,
         }
         if text.starts_with(r#"{"t":"verdict","#) {
-            let Straight {
+            let VerdictFrame {
                 a,
                 id,
                 verdict,
@@ -582,7 +585,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_we_send_is_what_the_protocol_says() {
+    fn client_frames_match_the_protocol() {
         let check = |frame: ClientFrame<'_>, text: &str| assert_eq!(serde_json::to_string(&frame).unwrap(), text);
         check(
             ClientFrame::Join {
@@ -622,7 +625,7 @@ mod tests {
     }
 
     #[test]
-    fn what_we_don_t_know_is_not_an_error() {
+    fn unknown_messages_and_fields_are_ignored() {
         let frame: ServerFrame = serde_json::from_str(r#"{"t":"weather","mood":"fine"}"#).unwrap();
         assert_eq!(frame, ServerFrame::Other);
         let frame: ServerFrame =
@@ -634,7 +637,7 @@ mod tests {
     }
 
     #[test]
-    fn a_verdict_is_the_same_read_straight_and_by_its_tag() {
+    fn the_verdict_fast_path_matches_serde() {
         for text in [
             r#"{"t":"verdict","a":"x","id":"k","verdict":{"ok":true,"seq":3,"price":7}}"#,
             r#"{"t":"verdict","a":"x","id":"k","problem":{"code":"busy","retry_after_ms":80}}"#,
@@ -649,7 +652,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_open_problem_is_asked_again() {
+    fn only_transient_problems_are_retryable() {
         for (code, open) in [
             ("timeout", true),
             ("unavailable", true),

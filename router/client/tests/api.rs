@@ -1,4 +1,4 @@
-//! HTTP calls against nodes that come and go.
+//! Failover of HTTP calls between nodes.
 #![allow(clippy::unwrap_used, clippy::expect_used, missing_docs)]
 
 use client::{Api, ApiOptions};
@@ -11,7 +11,8 @@ use std::{
     },
 };
 
-/// A node that says "not now" to its first call and answers all others, until `gone`: then it hangs up on everybody.
+/// A mock node that answers its first request with 503 and later ones with 200. Once `gone` is set, it closes every
+/// connection.
 fn node(gone: Arc<AtomicBool>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -21,8 +22,8 @@ fn node(gone: Arc<AtomicBool>) -> String {
             if gone.load(Ordering::Relaxed) {
                 continue;
             }
-            let mut asked = [0; 4096];
-            let _ = stream.read(&mut asked);
+            let mut request = [0; 4096];
+            let _ = stream.read(&mut request);
             let (status, body) = match n {
                 0 => (
                     "503 Service Unavailable",
@@ -31,16 +32,16 @@ fn node(gone: Arc<AtomicBool>) -> String {
                 _ => ("200 OK", r#"{"items":[]}"#),
             };
             let length = body.len();
-            let answer = format!("HTTP/1.1 {status}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}");
-            let _ = stream.write_all(answer.as_bytes());
+            let response = format!("HTTP/1.1 {status}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}");
+            let _ = stream.write_all(response.as_bytes());
         }
     });
     url
 }
 
-/// Whoever has been round the list once goes on to the next node as before.
+/// Failover still works after the client has wrapped around the node list.
 #[tokio::test]
-async fn a_dead_node_is_left_however_often_one_went_on_before() {
+async fn fails_over_after_wrapping_around_the_node_list() {
     let gone = Arc::new(AtomicBool::new(false));
     let nodes = vec![node(gone.clone()), node(Arc::default())];
     let api = Api::new(ApiOptions {

@@ -1,4 +1,4 @@
-//! Whoever has an account stays signed in, at a node that counts how often their key is turned.
+//! Token refresh against a mock node that counts refreshes.
 #![allow(clippy::unwrap_used, clippy::expect_used, missing_docs)]
 
 use client::{Api, ApiOptions};
@@ -11,39 +11,42 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-/// A token's life.
-const LIFE: Duration = Duration::from_secs(600);
+/// Lifetime of an access token.
+const TOKEN_LIFETIME: Duration = Duration::from_secs(600);
 
-/// A node that knows one session: after `turns` its token is `t{turns}`, its key `k{turns}`.
+/// A mock node with one session. After n refreshes, its access token is `t{n}` and its refresh token `k{n}`.
 #[derive(Default)]
 struct Node {
-    turns: u64,
-    /// Tokens are good from this one on.
-    good: u64,
-    /// So many turns are refused for now.
+    refreshes: u64,
+    /// The oldest access token that is still valid.
+    oldest_valid: u64,
+    /// Number of refresh requests to reject with 429.
     busy: u64,
 }
 
 impl Node {
-    /// (status, body)
-    fn answer(&mut self, asked: &str) -> (&'static str, String) {
+    /// Returns the response's status and body.
+    fn respond(&mut self, request: &str) -> (&'static str, String) {
         let refused = |code: &str| ("401 Unauthorized", format!(r#"{{"code":"{code}"}}"#));
-        if asked.starts_with("POST /api/v1/auth/refresh ") {
+        if request.starts_with("POST /api/v1/auth/refresh ") {
             if self.busy > 0 {
                 self.busy -= 1;
                 return ("429 Too Many Requests", r#"{"code":"rate"}"#.into());
             }
-            if !asked.ends_with(&format!(r#"{{"key":"k{}"}}"#, self.turns)) {
+            if !request.ends_with(&format!(r#"{{"key":"k{}"}}"#, self.refreshes)) {
                 return refused("session_ended");
             }
-            self.turns += 1;
-            let (n, ends) = (self.turns, SystemTime::UNIX_EPOCH.elapsed().unwrap() + LIFE);
+            self.refreshes += 1;
+            let (n, ends) = (
+                self.refreshes,
+                SystemTime::UNIX_EPOCH.elapsed().unwrap() + TOKEN_LIFETIME,
+            );
             let ends = ends.as_millis();
             let session = format!(r#"{{"token":"t{n}","key":"k{n}","expires_at_ms":{ends},"user":{{"id":"m-1"}}}}"#);
             return ("200 OK", session);
         }
-        let is_good = (self.good..=self.turns).any(|n| asked.contains(&format!("Bearer t{n}\r\n")));
-        if is_good {
+        let is_valid = (self.oldest_valid..=self.refreshes).any(|n| request.contains(&format!("Bearer t{n}\r\n")));
+        if is_valid {
             ("200 OK", r#"{"items":[]}"#.into())
         } else {
             refused("auth")
@@ -51,15 +54,15 @@ impl Node {
     }
 }
 
-/// A request, whole.
-fn asked(stream: &mut TcpStream) -> String {
-    let (mut asked, mut piece) = (String::new(), [0; 4096]);
+/// Reads a complete request.
+fn read_request(stream: &mut TcpStream) -> String {
+    let (mut request, mut buffer) = (String::new(), [0; 4096]);
     loop {
-        let n = stream.read(&mut piece).unwrap();
-        asked.push_str(std::str::from_utf8(&piece[..n]).unwrap());
-        let end = if asked.starts_with("POST") { "}" } else { "\r\n\r\n" };
-        if n == 0 || asked.ends_with(end) {
-            return asked;
+        let n = stream.read(&mut buffer).unwrap();
+        request.push_str(std::str::from_utf8(&buffer[..n]).unwrap());
+        let end = if request.starts_with("POST") { "}" } else { "\r\n\r\n" };
+        if n == 0 || request.ends_with(end) {
+            return request;
         }
     }
 }
@@ -71,12 +74,12 @@ fn serve(node: Arc<Mutex<Node>>) -> String {
         for stream in listener.incoming() {
             let (mut stream, node) = (stream.unwrap(), node.clone());
             std::thread::spawn(move || {
-                let asked = asked(&mut stream);
-                let (status, body) = node.lock().answer(&asked);
+                let request = read_request(&mut stream);
+                let (status, body) = node.lock().respond(&request);
                 let length = body.len();
-                let answer =
+                let response =
                     format!("HTTP/1.1 {status}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}");
-                let _ = stream.write_all(answer.as_bytes());
+                let _ = stream.write_all(response.as_bytes());
             });
         }
     });
@@ -84,10 +87,10 @@ fn serve(node: Arc<Mutex<Node>>) -> String {
 }
 
 #[tokio::test]
-async fn a_key_is_turned_once_for_all_who_call_and_before_its_token_ends() {
+async fn concurrent_calls_share_one_refresh_and_tokens_renew_before_expiry() {
     let node = Arc::new(Mutex::new(Node::default()));
     let url = serve(node.clone());
-    // The second one turns no keys.
+    // The second URL cannot refresh tokens.
     let nodes = vec![url.clone(), format!("{url}/second")];
     let api = Api::new(ApiOptions {
         nodes,
@@ -95,26 +98,26 @@ async fn a_key_is_turned_once_for_all_who_call_and_before_its_token_ends() {
     });
     let api = api.unwrap().with_key("k0").await.unwrap();
     let mut session = api.session().unwrap();
-    // The first token is over before its time.
-    node.lock().good = 2;
+    // The first token expires early.
+    node.lock().oldest_valid = 2;
     let callers: Vec<Api> = (0..8).map(|n| api.pinned(n % 2)).collect();
-    for told in join_all(callers.iter().map(|api| api.bidders("lot"))).await {
-        told.unwrap();
+    for result in join_all(callers.iter().map(|api| api.bidders("lot"))).await {
+        result.unwrap();
     }
     assert_eq!(session.borrow_and_update().key.as_deref(), Some("k2"));
 
-    // Nobody calls any more, and the first try fails.
+    // The background task refreshes without any call, although its first attempt fails.
     node.lock().busy = 1;
     tokio::time::pause();
-    tokio::time::advance(LIFE * 9 / 10).await;
+    tokio::time::advance(TOKEN_LIFETIME * 9 / 10).await;
     tokio::time::resume();
     session.changed().await.unwrap();
     assert_eq!(session.borrow().key.as_deref(), Some("k3"));
 
-    // Somebody else has turned the key.
+    // Another client has used the refresh token.
     *node.lock() = Node {
-        turns: 9,
-        good: 9,
+        refreshes: 9,
+        oldest_valid: 9,
         busy: 0,
     };
     assert_eq!(api.bidders("lot").await.unwrap_err().code(), Some("session_ended"));

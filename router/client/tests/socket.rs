@@ -1,7 +1,7 @@
-//! The socket against an edge that misbehaves: what survives a connection, what is said again, what is never said twice.
+//! Tests the socket's reconnection, resumption and retries against a misbehaving edge.
 //!
-//! The edge is a few lines here: a listener whose every connection is handed to the test, frame by frame. Nothing sleeps;
-//! each step waits for the frame or notice that proves it.
+//! The mock edge hands each connection to the test, which scripts it frame by frame. No test sleeps: each step waits
+//! for a frame or a notice.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use client::{BidError, Notice, Notices, Position, Socket, SocketOptions};
@@ -33,7 +33,7 @@ impl Edge {
 struct Conn(WebSocketStream<TcpStream>);
 
 impl Conn {
-    /// The next frame of type `t`; pings are answered on the way, anything else is a surprise.
+    /// Returns the next frame, which must be of type `t`. Answers any pings before it.
     async fn expect(&mut self, t: &str) -> Value {
         loop {
             let Message::Text(text) = self.0.next().await.unwrap().unwrap() else {
@@ -44,23 +44,25 @@ impl Conn {
                 return frame;
             }
             assert_eq!(frame["t"], "ping", "{frame}");
-            self.say(json!({"t": "pong", "c": frame["c"], "s": 5.0})).await;
+            self.send_frame(json!({"t": "pong", "c": frame["c"], "s": 5.0})).await;
         }
     }
 
-    async fn say(&mut self, frame: Value) {
+    async fn send_frame(&mut self, frame: Value) {
         self.0.send(Message::text(frame.to_string())).await.unwrap();
     }
 
     async fn event(&mut self, seq: u64) {
         let event = json!({"seq": seq, "ty": "bid", "ct": seq, "ends_at": 900 + seq, "price": seq, "h": "ff"});
-        self.say(json!({"t": "event", "a": "lot", "event": event})).await;
+        self.send_frame(json!({"t": "event", "a": "lot", "event": event})).await;
     }
 
     async fn snap(&mut self, offset: u64) {
         let auction = json!({"id": "lot", "seq": offset, "phase": "live"});
-        self.say(json!({"t": "snap", "a": "lot", "epoch": 7, "offset": offset, "auction": auction, "recent": []}))
-            .await;
+        self.send_frame(
+            json!({"t": "snap", "a": "lot", "epoch": 7, "offset": offset, "auction": auction, "recent": []}),
+        )
+        .await;
     }
 
     async fn close(mut self, code: u16) {
@@ -69,7 +71,7 @@ impl Conn {
             reason: "".into(),
         };
         self.0.close(Some(frame)).await.unwrap();
-        // Until the client is gone too.
+        // Wait for the client to close too.
         while let Some(Ok(_)) = self.0.next().await {}
     }
 }
@@ -95,39 +97,39 @@ async fn notice(notices: &mut Notices, wanted: impl Fn(&Notice) -> bool) -> Noti
 }
 
 #[tokio::test]
-async fn a_bid_whose_answer_was_lost_is_sent_again_elsewhere_under_its_id() {
+async fn a_bid_whose_response_was_lost_is_retried_on_another_node() {
     let ((one, url1), (two, url2)) = (Edge::start().await, Edge::start().await);
     let (socket, _notices) = open(&[&url1, &url2], Some("secret"));
     let bid = tokio::spawn(async move { socket.bid("lot", 500, "k1").await });
     let mut conn = one.accept().await;
     assert_eq!(conn.expect("hello").await["token"], "secret");
     let first = conn.expect("bid").await;
-    drop(conn); // The answer is lost with the node.
+    drop(conn); // The node dies before it responds.
     let mut conn = two.accept().await;
     conn.expect("hello").await;
     assert_eq!(conn.expect("bid").await, first);
-    conn.say(json!({"t": "verdict", "a": "lot", "id": "k1", "verdict": {"ok": true, "seq": 3, "dup": true}}))
+    conn.send_frame(json!({"t": "verdict", "a": "lot", "id": "k1", "verdict": {"ok": true, "seq": 3, "dup": true}}))
         .await;
     let verdict = bid.await.unwrap().unwrap();
     assert_eq!((verdict.ok, verdict.seq, verdict.dup), (true, 3, true));
 }
 
-/// The number of a clock that runs, or stands.
+/// A `clock` message for a running or stalled clock.
 fn clock(now: u64, held: bool) -> Value {
     json!({"t": "clock", "a": "lot", "now": now, "ends_at": 9_000_000, "s": 1.0, "err_ms": 1.0, "held": held})
 }
 
 #[tokio::test]
-async fn what_is_said_of_when_a_bid_was_first_sent_stays_the_same() {
+async fn a_retried_bid_keeps_its_sent_time() {
     let ((one, url1), (two, url2)) = (Edge::start().await, Edge::start().await);
     let (socket, mut notices) = open(&[&url1, &url2, &url2], None);
     socket.join("lot").await;
     let mut conn = one.accept().await;
     conn.expect("join").await;
     conn.snap(4).await;
-    // Of a clock that stands nobody knows how old its number is.
+    // A stalled reading is of unknown age and must not be used.
     for (now, held) in [(70_000, false), (71_000, true)] {
-        conn.say(clock(now, held)).await;
+        conn.send_frame(clock(now, held)).await;
         notice(
             &mut notices,
             |n| matches!(n, Notice::Clock { countdown, .. } if countdown.now == now),
@@ -145,26 +147,26 @@ async fn what_is_said_of_when_a_bid_was_first_sent_stays_the_same() {
     let mut conn = two.accept().await;
     conn.expect("join").await;
     conn.snap(5).await;
-    conn.say(clock(90_000, false)).await;
+    conn.send_frame(clock(90_000, false)).await;
     notice(
         &mut notices,
         |n| matches!(n, Notice::Clock { countdown, .. } if countdown.now == 90_000),
     )
     .await;
-    assert_eq!(conn.expect("bid").await, first, "again, by another edge and later");
-    // Another bid is another moment.
+    assert_eq!(conn.expect("bid").await, first, "a retry at another edge is identical");
+    // A new bid gets the latest reading.
     let bidding = socket.clone();
     let later = tokio::spawn(async move { bidding.bid("lot", 600, "k2").await });
     assert_eq!(conn.expect("bid").await["sent"], 90_000);
     for id in ["k1", "k2"] {
-        conn.say(json!({"t": "verdict", "a": "lot", "id": id, "verdict": {"ok": true, "seq": 6}}))
+        conn.send_frame(json!({"t": "verdict", "a": "lot", "id": id, "verdict": {"ok": true, "seq": 6}}))
             .await;
     }
     assert!(bid.await.unwrap().unwrap().ok && later.await.unwrap().unwrap().ok);
 }
 
 #[tokio::test]
-async fn a_bid_that_was_given_up_and_is_sent_again_says_the_same_moment() {
+async fn a_timed_out_bid_keeps_its_sent_time_when_the_caller_retries() {
     let (edge, url) = Edge::start().await;
     let (socket, mut notices) = Socket::open(SocketOptions {
         nodes: vec![url],
@@ -175,7 +177,7 @@ async fn a_bid_that_was_given_up_and_is_sent_again_says_the_same_moment() {
     let mut conn = edge.accept().await;
     conn.expect("join").await;
     for now in [70_000, 80_000] {
-        conn.say(clock(now, false)).await;
+        conn.send_frame(clock(now, false)).await;
         notice(
             &mut notices,
             |n| matches!(n, Notice::Clock { countdown, .. } if countdown.now == now),
@@ -189,8 +191,8 @@ async fn a_bid_that_was_given_up_and_is_sent_again_says_the_same_moment() {
 }
 
 #[tokio::test]
-async fn an_open_problem_is_no_answer_and_a_refusal_is() {
-    // problem's code | sent again
+async fn only_retryable_errors_are_retried() {
+    // Error code, and whether the bid is retried.
     for (code, again) in [
         ("timeout", true),
         ("unavailable", true),
@@ -203,11 +205,11 @@ async fn an_open_problem_is_no_answer_and_a_refusal_is() {
         let bid = tokio::spawn(async move { socket.bid("lot", 500, "k1").await });
         let mut conn = edge.accept().await;
         let first = conn.expect("bid").await;
-        conn.say(json!({"t": "verdict", "a": "lot", "id": "k1", "problem": {"code": code, "status": 400}}))
+        conn.send_frame(json!({"t": "verdict", "a": "lot", "id": "k1", "problem": {"code": code, "status": 400}}))
             .await;
         if again {
             assert_eq!(conn.expect("bid").await, first, "{code}");
-            conn.say(json!({"t": "verdict", "a": "lot", "id": "k1", "verdict": {"ok": false, "code": "low"}}))
+            conn.send_frame(json!({"t": "verdict", "a": "lot", "id": "k1", "verdict": {"ok": false, "code": "low"}}))
                 .await;
             assert_eq!(bid.await.unwrap().unwrap().code.as_deref(), Some("low"));
         } else {
@@ -217,7 +219,7 @@ async fn an_open_problem_is_no_answer_and_a_refusal_is() {
 }
 
 #[tokio::test]
-async fn a_reconnect_resumes_after_what_was_seen() {
+async fn a_reconnect_resumes_after_the_last_event() {
     let (edge, url) = Edge::start().await;
     let (socket, mut notices) = open(&[&url], None);
     socket.join("lot").await;
@@ -247,7 +249,7 @@ async fn a_reconnect_resumes_after_what_was_seen() {
         conn.expect("join").await,
         json!({"t": "join", "a": "lot", "epoch": 7, "offset": 5})
     );
-    conn.say(json!({"t": "resumed", "a": "lot", "epoch": 7, "offset": 5}))
+    conn.send_frame(json!({"t": "resumed", "a": "lot", "epoch": 7, "offset": 5}))
         .await;
     let resumed = notice(&mut notices, |n| matches!(n, Notice::Resumed { .. })).await;
     assert!(matches!(
@@ -260,7 +262,7 @@ async fn a_reconnect_resumes_after_what_was_seen() {
 }
 
 #[tokio::test]
-async fn a_join_that_failed_for_now_is_sent_again() {
+async fn a_join_is_retried_after_a_transient_error() {
     let (edge, url) = Edge::start().await;
     let (socket, mut notices) = open(&[&url], None);
     socket.join("lot").await;
@@ -268,14 +270,14 @@ async fn a_join_that_failed_for_now_is_sent_again() {
     conn.expect("join").await;
     let refused =
         |code: &str| json!({"t": "problem", "a": "lot", "problem": {"code": code, "title": "", "status": 503}});
-    conn.say(refused("unavailable")).await;
+    conn.send_frame(refused("unavailable")).await;
     assert_eq!(conn.expect("join").await, json!({"t": "join", "a": "lot"}));
     conn.snap(4).await;
     notice(&mut notices, |n| matches!(n, Notice::Snap { .. })).await;
 }
 
 #[tokio::test]
-async fn a_gap_is_told_and_asked_for_once() {
+async fn a_gap_is_reported_and_resumed_once() {
     let (edge, url) = Edge::start().await;
     let (socket, mut notices) = open(&[&url], None);
     socket.join("lot").await;
@@ -286,8 +288,8 @@ async fn a_gap_is_told_and_asked_for_once() {
     conn.event(7).await;
     assert_eq!(conn.expect("join").await["offset"], 4);
     notice(&mut notices, |n| matches!(n, Notice::Gap { have: 4, got: 6, .. })).await;
-    // The resume brings all that was missing; a second question would be the next frame here.
-    conn.say(json!({"t": "resumed", "a": "lot", "epoch": 7, "offset": 4}))
+    // The resume delivers the missing events. A second join would arrive before the leave below.
+    conn.send_frame(json!({"t": "resumed", "a": "lot", "epoch": 7, "offset": 4}))
         .await;
     for seq in 5..=7 {
         conn.event(seq).await;

@@ -1,96 +1,96 @@
-//! Keeping order in an auction's chat: for its seller, whom they made a host, moderators and operators.
+//! Chat moderation, available to an auction's seller, its chat moderators, site moderators and operators.
 
 use super::{Api, ApiError, to_value};
 use serde::{Deserialize, Serialize};
 
-/// What holds in a chat.
+/// The moderation settings of an auction's chat.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct House {
-    /// Seconds between two lines of one person; 0: as they like.
+    /// Slow mode: minimum seconds between two messages of one user. 0 disables it.
     pub slow_s: u32,
-    /// Who keeps order beside the seller.
+    /// Users who may moderate besides the seller.
     pub hosts: Vec<String>,
-    /// Stands above the chat; empty: nothing.
+    /// The pinned message, or empty for none.
     pub pinned: String,
-    /// Words that aren't taken.
+    /// Banned words.
     pub words: Vec<String>,
-    /// Who may write nothing now.
+    /// Users who are currently muted.
     pub quiet: Vec<Silenced>,
 }
 
-/// Somebody who may write nothing for a while.
+/// A muted user.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Silenced {
-    /// Who.
+    /// User id.
     pub who: String,
-    /// Unix ms.
+    /// When the mute ends, in Unix milliseconds.
     pub until_ms: u64,
 }
 
-/// What somebody wants who keeps order.
+/// A moderation action.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum ChatOrder {
-    /// So many seconds between two lines of one person; 0: as they like.
+    /// Sets slow mode.
     Slow {
-        /// At most 600.
+        /// Minimum seconds between two messages of one user, at most 600. 0 disables slow mode.
         s: u32,
     },
-    /// Somebody may say nothing for a time.
+    /// Mutes a user.
     Quiet {
-        /// Who.
+        /// User id.
         who: String,
-        /// At most 10,080; 0: they may speak again.
+        /// Duration, at most 10,080 (a week). 0 unmutes.
         minutes: u32,
     },
-    /// Somebody keeps order, too, or no longer.
+    /// Adds or removes a chat moderator.
     Host {
-        /// Who.
+        /// User id.
         who: String,
-        /// Whether.
+        /// True to add, false to remove.
         is: bool,
     },
-    /// Stands above the chat; empty: nothing.
+    /// Pins a message above the chat.
     Pin {
-        /// What.
+        /// The message. Empty unpins it.
         text: String,
     },
-    /// A line is taken back.
+    /// Deletes a message.
     Delete {
-        /// As the line has it.
+        /// The message's `chat_epoch`.
         chat_epoch: u64,
-        /// As the line has it.
+        /// The message's `cseq`.
         cseq: u64,
     },
-    /// Lines with this word aren't taken, or are again.
+    /// Bans or unbans a word.
     Word {
-        /// Two letters or digits at least.
+        /// The word, at least two letters or digits long.
         word: String,
-        /// Whether it is banned.
+        /// True to ban, false to unban.
         is: bool,
     },
-    /// A line that nobody should miss.
+    /// Posts an announcement.
     Announce {
-        /// What.
+        /// The announcement.
         text: String,
     },
 }
 
 impl Api {
-    /// What holds in an auction's chat, for who keeps order there.
+    /// Reads a chat's moderation settings. Requires moderation rights.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn chat_rules(&self, id: &str) -> Result<House, ApiError> {
         self.get(&format!("/api/v1/auctions/{id}/chat/orders")).await
     }
 
-    /// Says something of an auction's chat, and hears what holds then.
+    /// Applies a moderation action and returns the updated settings.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn order_chat(&self, id: &str, order: &ChatOrder) -> Result<House, ApiError> {
         let path = format!("/api/v1/auctions/{id}/chat/orders");
         self.post(&path, to_value(order)?, None).await

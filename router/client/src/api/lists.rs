@@ -1,76 +1,75 @@
-//! Somebody's own list of auctions, and what a search finds in everybody's. Both come in pages: `Page::cursor` asks for
-//! the next one.
+//! The caller's own auctions, and search. Both are paginated with [`Page::cursor`].
 
 use super::{Api, ApiError, Call, orders::Order, to_value, with_query};
 use crate::wire::{Auction, Page};
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 
-/// An auction that has to do with the caller.
+/// An auction that the caller watches, bid in or sells.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Mine {
-    /// As it stands.
+    /// The auction's current state.
     pub auction: Auction,
-    /// On the watch list.
+    /// Whether it is on the caller's watch list.
     pub watching: bool,
-    /// They bid.
+    /// Whether the caller bid in it.
     pub bid: bool,
-    /// They sell.
+    /// Whether the caller is the seller.
     pub sells: bool,
-    /// Of a sale that concerns them.
+    /// The order, if the caller is a party to the sale.
     pub order: Option<Order>,
 }
 
-/// What is looked for. What isn't said doesn't matter.
+/// Search filters. An absent filter matches everything.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct Search {
-    /// Words of the title, or how they begin.
+    /// Words or word prefixes of the title.
     pub q: Option<String>,
     /// `live`, `scheduled` or `closed`.
     pub state: Option<String>,
-    /// Who sells.
+    /// The seller's user id.
     pub seller: Option<String>,
-    /// ISO 4217.
+    /// ISO 4217 currency code.
     pub currency: Option<String>,
-    /// Least price, minor units.
+    /// Minimum price in minor units.
     pub min: Option<u64>,
-    /// Highest price, minor units.
+    /// Maximum price in minor units.
     pub max: Option<u64>,
-    /// Began, ended, or to begin from then on, unix ms …
+    /// Inclusive lower bound on [`Found::at_ms`].
     pub from_ms: Option<u64>,
-    /// … and before then.
+    /// Exclusive upper bound on [`Found::at_ms`].
     pub to_ms: Option<u64>,
-    /// Auctions on a page, at most 100.
+    /// Page size, at most 100.
     pub limit: Option<u32>,
 }
 
-/// An auction that was found.
+/// A search result.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Found {
-    /// When it began or is to begin, unix ms; in lists of what is over, when it ended.
+    /// Actual or scheduled start in Unix milliseconds. In lists of closed auctions, the closing time.
     pub at_ms: u64,
-    /// As it stands, or stood at its end.
+    /// The auction's current or final state.
     pub auction: Auction,
 }
 
 impl Api {
-    /// The auctions that have to do with the caller, who has an account: `watching`, `bids`, `sales` or `bought`; empty:
+    /// Lists the caller's auctions. Requires an account. `what` is `watching`, `bids`, `sales`, `bought`, or empty for
     /// all.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn mine(&self, what: &str, cursor: Option<&str>) -> Result<Page<Mine>, ApiError> {
         let what = Some(what).filter(|what| !what.is_empty());
         let query = serde_json::json!({ "what": what, "cursor": cursor });
         self.get(&with_query("/api/v1/me/auctions", &query)).await
     }
 
-    /// Puts an auction on the caller's watch list, or takes it off.
+    /// Adds an auction to the caller's watch list, or removes it.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn watch(&self, id: &str, watching: bool) -> Result<(), ApiError> {
         let path = format!("/api/v1/me/auctions/{id}");
         let call = Call {
@@ -79,15 +78,15 @@ impl Api {
             body: Some(serde_json::json!({ "watching": watching })),
             key: None,
         };
-        self.answer(&call).await.map(|_| ())
+        self.send_call(&call).await.map(|_| ())
     }
 
-    /// Auctions that are meant by all that is said, the newest first.
+    /// Searches for auctions that match all filters, newest first.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
-    pub async fn search(&self, wish: &Search, cursor: Option<&str>) -> Result<Page<Found>, ApiError> {
-        let mut query = to_value(wish)?;
+    /// See [`ApiError`].
+    pub async fn search(&self, filters: &Search, cursor: Option<&str>) -> Result<Page<Found>, ApiError> {
+        let mut query = to_value(filters)?;
         query["cursor"] = cursor.into();
         self.get(&with_query("/api/v1/search", &query)).await
     }

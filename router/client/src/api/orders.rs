@@ -1,71 +1,71 @@
-//! What becomes of a sale: its order, and the steps that its buyer and its seller take.
+//! Orders: payment and delivery after a sale.
 
 use super::{Api, ApiError, to_value};
 use serde::{Deserialize, Serialize};
 
-/// A sale's order.
+/// The order of a sold auction.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Order {
-    /// What was sold.
+    /// Auction id.
     pub auction: String,
-    /// Who sells.
+    /// The seller's user id.
     pub seller: String,
-    /// To whom it is offered, or was last.
+    /// The buyer to whom the item is, or was last, offered.
     pub to: String,
-    /// Minor units.
+    /// Price in minor units.
     pub amount: u64,
-    /// ISO 4217.
+    /// ISO 4217 currency code.
     pub currency: String,
-    /// `open` (to be paid), `held` (paid, to be delivered), `settled` or `free` (nobody has it).
+    /// `open` (awaiting payment), `held` (paid, awaiting delivery), `settled` or `free` (no buyer).
     pub stage: String,
-    /// 1: the winner's; each later one is to the next bidder.
+    /// Offer number: 1 for the winner, then one more for each second-chance offer.
     pub offer: u32,
-    /// Until when it is to be paid, unix ms.
+    /// Payment deadline in Unix milliseconds.
     pub due_ms: Option<u64>,
-    /// Bidders to whom it may still be offered. Only the seller is told.
+    /// Number of bidders left for second-chance offers. Sent to the seller only.
     pub next: Option<u64>,
 }
 
-/// A step of an order.
+/// An action on an order.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(tag = "step", rename_all = "snake_case")]
 pub enum OrderStep {
-    /// The buyer pays: the amount is held until the seller has delivered.
+    /// The buyer pays. The amount is held until the seller has delivered.
     Pay {
-        /// What the payment provider's page calls the way to pay.
+        /// The payment provider's id of the payment method.
         method: String,
     },
-    /// The buyer doesn't want it after all.
+    /// The buyer declines the purchase.
     Decline,
-    /// The seller says within how many hours it is to be paid.
+    /// The seller sets the payment deadline.
     Due {
-        /// 1 to 720.
+        /// Hours until the deadline, from 1 to 720.
         hours: u32,
     },
-    /// To the next bidder, for the most that they bid.
+    /// The seller offers the item to the next bidder, at that bidder's highest bid.
     Offer,
-    /// Nobody paid in time, and the seller waits no longer.
+    /// The seller ends an offer that was not paid in time.
     End,
-    /// The seller has delivered: the money is paid out.
+    /// The seller has delivered, and the payment is paid out.
     Settle,
-    /// The seller can't deliver: the money goes back.
+    /// The seller cannot deliver, and the payment is returned.
     Release,
 }
 
 impl Api {
-    /// How the order of a sale stands: for its buyer and its seller.
+    /// Reads an auction's order. Available to its buyer and seller.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn order(&self, id: &str) -> Result<Order, ApiError> {
         self.get(&format!("/api/v1/auctions/{id}/order")).await
     }
 
-    /// Takes an order a step on.
+    /// Advances an order, for example by paying or settling it.
     ///
     /// # Errors
-    /// As every call: `ApiError`.
+    /// See [`ApiError`].
     pub async fn take_order(&self, id: &str, step: &OrderStep) -> Result<Order, ApiError> {
         let path = format!("/api/v1/auctions/{id}/order");
         self.post(&path, to_value(step)?, None).await

@@ -1,12 +1,13 @@
-//! An account's session, kept alive. Its tokens last for minutes; a key gets the next one, and with it the next key.
+//! Automatic token refresh for an account's session. Access tokens last minutes, and each refresh also rotates the
+//! refresh token (`key`).
 //!
-//! A key opens once: who sends an old one ends the session. So one place turns it, for all clones of a client and all
-//! that they call at that moment; and a turn that was begun is finished, though nobody may wait for it any more.
+//! A refresh token is single-use, and reusing one revokes the session. All clones of a client therefore share one
+//! in-flight refresh, which runs to completion even if its callers are cancelled.
 //!
-//! One task turns it in time (`keep`), whether or not anybody calls: who only listens on a socket needs tokens, too. A
-//! call that finds its token refused before that has it turned at once.
+//! A background task refreshes before expiry even without API calls, since WebSocket users need tokens too. A call that
+//! receives a 401 earlier triggers a refresh immediately.
 
-use super::{Api, ApiError, Call, Session, parsed};
+use super::{Api, ApiError, Call, Session, parse_body};
 use futures_util::{
     FutureExt,
     future::{BoxFuture, Shared, ready},
@@ -19,90 +20,92 @@ use std::{
 };
 use tokio::{sync::watch, time::timeout};
 
-/// A key that couldn't be turned in time is tried again after so long.
-const AGAIN: Duration = Duration::from_secs(2);
-/// No token lives for less than half a minute. One that seems to end before this does so by a clock that is wrong.
-const LEAST: Duration = Duration::from_secs(20);
+/// Delay before a failed background refresh is retried.
+const RETRY_DELAY: Duration = Duration::from_secs(2);
+/// Tokens live for at least 30 s, so an earlier expiry means that the local clock is wrong.
+const MIN_REFRESH_DELAY: Duration = Duration::from_secs(20);
 
-/// A turn of the key that is under way, for all who need what comes of it.
-type Turn = Shared<BoxFuture<'static, Result<Session, ApiError>>>;
+/// An in-flight refresh, shared by all callers that wait for it.
+type SharedRefresh = Shared<BoxFuture<'static, Result<Session, ApiError>>>;
 
-/// The session of somebody with an account.
+/// An account's session.
 pub(super) struct Account {
     session: watch::Sender<Session>,
-    turn: Mutex<Option<Turn>>,
-    /// Who turns the key: at any node, also for a caller who asks one only.
+    refresh: Mutex<Option<SharedRefresh>>,
+    /// Client for refresh requests. It can fail over to any node, even if the caller is pinned.
     api: Api,
 }
 
 impl Account {
-    /// A token to call with.
+    /// The current access token.
     pub(super) fn token(&self) -> String {
         self.session.borrow().token.clone()
     }
 
-    /// The session after the one that had this token: there already, or fetched once for all who ask.
-    pub(super) fn after(self: &Arc<Account>, token: &str) -> Turn {
-        let mut turn = self.turn.lock();
-        let held = self.session.borrow().clone();
-        if held.token != token {
-            return ready(Ok(held)).boxed().shared();
+    /// Returns the session that replaces `token`. Starts a refresh unless one has completed or is in flight.
+    pub(super) fn refresh_after(self: &Arc<Account>, token: &str) -> SharedRefresh {
+        let mut refresh = self.refresh.lock();
+        let current = self.session.borrow().clone();
+        if current.token != token {
+            return ready(Ok(current)).boxed().shared();
         }
         let begin = || {
             let account = self.clone();
-            let turned = tokio::spawn(async move { account.turn(held.key).await });
-            let ended = |error: tokio::task::JoinError| Err(ApiError::Unknown(error.to_string()));
-            turned.map(move |told| told.unwrap_or_else(ended)).boxed().shared()
+            let task = tokio::spawn(async move { account.run_refresh(current.key).await });
+            let join_failed = |error: tokio::task::JoinError| Err(ApiError::Unknown(error.to_string()));
+            task.map(move |result| result.unwrap_or_else(join_failed))
+                .boxed()
+                .shared()
         };
-        turn.get_or_insert_with(begin).clone()
+        refresh.get_or_insert_with(begin).clone()
     }
 
-    async fn turn(&self, key: Option<String>) -> Result<Session, ApiError> {
-        let next = open(&key.unwrap_or_default(), &self.api).await;
-        let mut turn = self.turn.lock();
+    async fn run_refresh(&self, key: Option<String>) -> Result<Session, ApiError> {
+        let next = exchange(&key.unwrap_or_default(), &self.api).await;
+        let mut refresh = self.refresh.lock();
         if let Ok(next) = &next {
             self.session.send_replace(next.clone());
         }
-        *turn = None;
+        *refresh = None;
         next
     }
 }
 
-/// What a key opens.
-async fn open(key: &str, api: &Api) -> Result<Session, ApiError> {
+/// Exchanges a refresh token for a new session.
+async fn exchange(key: &str, api: &Api) -> Result<Session, ApiError> {
     let call = Call {
         method: Method::POST,
         path: "/api/v1/auth/refresh",
         body: Some(serde_json::json!({ "key": key })),
         key: None,
     };
-    parsed(&call, &api.answer_to(None, &call).await?)
+    parse_body(&call, &api.send_with_token(None, &call).await?)
 }
 
-/// How long a token is used: until a fifth of its life is left.
-fn lasts(session: &Session) -> Duration {
+/// How long to use a token before refreshing: four fifths of its remaining lifetime.
+fn refresh_delay(session: &Session) -> Duration {
     let ends = UNIX_EPOCH.checked_add(Duration::from_millis(session.expires_at_ms));
     let left = ends.and_then(|ends| ends.duration_since(SystemTime::now()).ok());
-    LEAST.max(left.unwrap_or_default() / 5 * 4)
+    MIN_REFRESH_DELAY.max(left.unwrap_or_default() / 5 * 4)
 }
 
-/// Gets each next token in time, until the session has ended or nobody has a client of it any more.
-async fn keep(account: Weak<Account>, mut session: watch::Receiver<Session>) {
+/// Refreshes tokens before they expire, until the session is revoked or all clients are dropped.
+async fn refresh_loop(account: Weak<Account>, mut session: watch::Receiver<Session>) {
     let mut failed = false;
     loop {
-        let held = session.borrow_and_update().clone();
-        let wait = if failed { AGAIN } else { lasts(&held) };
+        let current = session.borrow_and_update().clone();
+        let wait = if failed { RETRY_DELAY } else { refresh_delay(&current) };
         match timeout(wait, session.changed()).await {
             Ok(Err(_)) => return,
-            // A call needed the next one before.
+            // A call already refreshed the token.
             Ok(Ok(())) => failed = false,
             Err(_) => {
-                let Some(turn) = account.upgrade().map(|account| account.after(&held.token)) else {
+                let Some(refresh) = account.upgrade().map(|account| account.refresh_after(&current.token)) else {
                     return;
                 };
-                match turn.await {
-                    Err(ApiError::Refused(why)) if [401, 403, 404].contains(&why.status) => return,
-                    told => failed = told.is_err(),
+                match refresh.await {
+                    Err(ApiError::Refused(problem)) if [401, 403, 404].contains(&problem.status) => return,
+                    result => failed = result.is_err(),
                 }
             }
         }
@@ -110,14 +113,15 @@ async fn keep(account: Weak<Account>, mut session: watch::Receiver<Session>) {
 }
 
 impl Api {
-    /// The same client, signed in by the key of an account's session, and kept so for as long as that lasts and somebody
-    /// has the client. Clone it for more callers: the key opens nothing any more, and another client with it would end
-    /// the session.
+    /// Returns a client that is signed in with the refresh token `key`, and keeps the session refreshed while any clone
+    /// exists.
+    ///
+    /// Clone the result to share it. `key` is consumed, and passing it to another client would revoke the session.
     ///
     /// # Errors
-    /// As every call: `ApiError`; `session_ended` if the key opens nothing.
+    /// See [`ApiError`]. The code is `session_ended` if the refresh token is not valid.
     pub async fn with_key(&self, key: &str) -> Result<Api, ApiError> {
-        let (session, seen) = watch::channel(open(key, self).await?);
+        let (session, updates) = watch::channel(exchange(key, self).await?);
         let api = Api {
             token: None,
             account: None,
@@ -125,21 +129,21 @@ impl Api {
         };
         let account = Arc::new(Account {
             session,
-            turn: Mutex::default(),
+            refresh: Mutex::default(),
             api: Api {
-                only: None,
+                pinned_node: None,
                 ..api.clone()
             },
         });
-        tokio::spawn(keep(Arc::downgrade(&account), seen));
+        tokio::spawn(refresh_loop(Arc::downgrade(&account), updates));
         Ok(Api {
             account: Some(account),
             ..api
         })
     }
 
-    /// The session of `with_key`, now and after each renewal. Its newest `key` signs in after a restart; a `Socket`
-    /// takes its newest `token`.
+    /// Watches the session of [`Api::with_key`] across refreshes. Persist its latest `key` to sign in after a restart,
+    /// and pass its latest `token` to a [`crate::Socket`].
     #[must_use]
     pub fn session(&self) -> Option<watch::Receiver<Session>> {
         self.account.as_ref().map(|account| account.session.subscribe())

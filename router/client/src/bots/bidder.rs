@@ -1,39 +1,39 @@
-//! A bidder: overbids when it isn't leading, thinks a while in between, stops at its budget.
+//! A bidding bot: after a random think time it outbids the leader, until it reaches its budget.
 
 use super::Seen;
 use crate::{BidError, Dice, Notices, Socket, wire::Verdict};
 use std::{collections::BTreeMap, time::Duration};
 use tokio_util::sync::CancellationToken;
 
-/// How a bidder behaves.
+/// Configuration of a [`Bidder`].
 #[derive(Clone, Debug)]
 pub struct BidderOptions {
-    /// The auction it wants.
+    /// The auction to bid in.
     pub auction: String,
-    /// Who it is: the user id of its token.
+    /// The user id of the socket's token.
     pub user: String,
-    /// Of its thoughts.
+    /// RNG seed.
     pub seed: u64,
-    /// Thinks at least this long before a bid …
+    /// Minimum think time before a bid.
     pub think_min: Duration,
-    /// … and at most this long.
+    /// Maximum think time before a bid.
     pub think_max: Duration,
-    /// Bids up to this many times the least raise above the least next bid.
+    /// The most increments that it adds to the minimum next bid.
     pub eager: u64,
-    /// Never bids more than this.
+    /// The highest amount it bids.
     pub budget: u64,
-    /// Never bids more often than this.
+    /// Maximum number of bids.
     pub bids_max: u64,
 }
 
-/// What became of its bids.
+/// The outcomes of a bot's bids.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BidderReport {
-    /// Accepted: (id, amount), in order.
+    /// Accepted bids as (id, amount), in order.
     pub accepted: Vec<(String, u64)>,
-    /// Refused, by code.
+    /// Number of rejected bids by error code.
     pub refused: BTreeMap<String, u64>,
-    /// Without a verdict.
+    /// Number of bids without a verdict.
     pub unknown: u64,
 }
 
@@ -45,7 +45,7 @@ pub struct Bidder {
 }
 
 impl Bidder {
-    /// A bidder that will use `socket`, which must be signed in.
+    /// Creates a bot that uses `socket`, which must be authenticated.
     #[must_use]
     pub fn new(socket: Socket, notices: Notices, options: BidderOptions) -> Bidder {
         Bidder {
@@ -55,31 +55,31 @@ impl Bidder {
         }
     }
 
-    /// Bids until the auction closes, the budget or the number of bids is used up, or `stop` says so.
+    /// Bids until the auction closes, the budget or the bid limit is reached, or `stop` is cancelled.
     pub async fn run(mut self, stop: CancellationToken) -> BidderReport {
-        let mut dice = Dice::new(self.options.seed);
-        let (mut seen, mut report) = (Seen::default(), BidderReport::default());
+        let mut rng = Dice::new(self.options.seed);
+        let (mut view, mut report) = (Seen::default(), BidderReport::default());
         let mut bids = 0;
         self.socket.join(&self.options.auction).await;
-        while bids < self.options.bids_max && !seen.closed() {
-            let think = dice.between(
+        while bids < self.options.bids_max && !view.closed() {
+            let think = rng.between(
                 self.options.think_min.as_millis() as u64,
                 self.options.think_max.as_millis() as u64,
             );
-            if !self.watch(&mut seen, Duration::from_millis(think), &stop).await {
+            if !self.watch(&mut view, Duration::from_millis(think), &stop).await {
                 break;
             }
-            let Some(amount) = self.wish(&seen, &mut dice) else {
+            let Some(amount) = self.next_amount(&view, &mut rng) else {
                 continue;
             };
             if amount > self.options.budget {
                 break;
             }
             bids += 1;
-            let id = dice.id("b-");
-            match self.bid(&mut seen, amount, &id).await {
+            let id = rng.id("b-");
+            match self.bid(&mut view, amount, &id).await {
                 Ok(verdict) => {
-                    seen.judged(&verdict);
+                    view.judged(&verdict);
                     match verdict.code {
                         None => report.accepted.push((id, amount)),
                         Some(code) => *report.refused.entry(code).or_default() += 1,
@@ -97,44 +97,44 @@ impl Bidder {
         report
     }
 
-    /// One bid. Notices go on being read meanwhile, or a full queue of them would hold back our own verdict.
-    async fn bid(&mut self, seen: &mut Seen, amount: u64, id: &str) -> Result<Verdict, BidError> {
+    /// Places one bid. Keeps reading notices meanwhile, because a full notice channel would block the verdict.
+    async fn bid(&mut self, view: &mut Seen, amount: u64, id: &str) -> Result<Verdict, BidError> {
         let bid = self.socket.bid(&self.options.auction, amount, id);
         tokio::pin!(bid);
         loop {
             tokio::select! {
                 verdict = &mut bid => return verdict,
-                Some(notice) = self.notices.recv() => seen.take(&self.options.auction, &notice),
+                Some(notice) = self.notices.recv() => view.take(&self.options.auction, &notice),
             }
         }
     }
 
-    /// Follows the room for `time`; false: leave.
-    async fn watch(&mut self, seen: &mut Seen, time: Duration, stop: &CancellationToken) -> bool {
+    /// Applies notices for `time`. Returns false if the bot should stop.
+    async fn watch(&mut self, view: &mut Seen, time: Duration, stop: &CancellationToken) -> bool {
         let until = tokio::time::Instant::now() + time;
         loop {
             tokio::select! {
                 () = stop.cancelled() => return false,
                 () = tokio::time::sleep_until(until) => return true,
                 notice = self.notices.recv() => match notice {
-                    Some(notice) => seen.take(&self.options.auction, &notice),
+                    Some(notice) => view.take(&self.options.auction, &notice),
                     None => return false,
                 },
             }
         }
     }
 
-    /// What it would bid now, if anything.
-    fn wish(&self, seen: &Seen, dice: &mut Dice) -> Option<u64> {
-        let auction = seen.auction.as_ref().filter(|auction| auction.phase == "live")?;
+    /// The amount to bid now. `None` if the bot leads or the auction is not live.
+    fn next_amount(&self, view: &Seen, rng: &mut Dice) -> Option<u64> {
+        let auction = view.auction.as_ref().filter(|auction| auction.phase == "live")?;
         if auction.leader.as_ref() == Some(&self.options.user) {
             return None;
         }
-        let raise = super::step(&auction.increments, auction.price);
+        let raise = super::increment_at(&auction.increments, auction.price);
         Some(
             auction
                 .least
-                .saturating_add(raise.saturating_mul(dice.below(self.options.eager + 1))),
+                .saturating_add(raise.saturating_mul(rng.below(self.options.eager + 1))),
         )
     }
 }

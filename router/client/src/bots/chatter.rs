@@ -1,39 +1,39 @@
-//! A chatter: says a line now and then.
+//! A chat bot: sends a message at random intervals.
 
 use super::Seen;
 use crate::{Dice, Notice, Notices, Socket};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// How a chatter behaves.
+/// Configuration of a [`Chatter`].
 #[derive(Clone, Debug)]
 pub struct ChatterOptions {
-    /// The auction it talks about.
+    /// The auction to chat in.
     pub auction: String,
-    /// Of its words and pauses.
+    /// RNG seed.
     pub seed: u64,
-    /// Is silent at least this long …
+    /// Minimum pause between messages.
     pub pause_min: Duration,
-    /// … and at most this long.
+    /// Maximum pause between messages.
     pub pause_max: Duration,
-    /// What it may say; empty: the bots' own phrases.
+    /// Messages to choose from. If empty, built-in phrases are used.
     pub phrases: Vec<String>,
-    /// Says no more lines than this.
+    /// Maximum number of messages.
     pub lines_max: u64,
 }
 
-/// What a chatter said and heard.
+/// Message counts of a chat bot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ChatterReport {
-    /// Lines sent.
+    /// Messages sent.
     pub said: u64,
-    /// Own lines that came back with their place.
+    /// Own messages that the server echoed.
     pub placed: u64,
-    /// Lines of anyone.
+    /// Messages received from anyone.
     pub heard: u64,
 }
 
-/// Said where the options give nothing.
+/// The default phrases.
 const PHRASES: &[&str] = &[
     "와 예쁘다",
     "What a beauty!",
@@ -55,7 +55,7 @@ pub struct Chatter {
 }
 
 impl Chatter {
-    /// A chatter that will use `socket`, which must be signed in.
+    /// Creates a bot that uses `socket`, which must be authenticated.
     #[must_use]
     pub fn new(socket: Socket, notices: Notices, options: ChatterOptions) -> Chatter {
         Chatter {
@@ -65,14 +65,14 @@ impl Chatter {
         }
     }
 
-    /// Talks until the auction closes, its lines are used up, or `stop` says so.
+    /// Chats until the auction closes, the message limit is reached, or `stop` is cancelled.
     pub async fn run(mut self, stop: CancellationToken) -> ChatterReport {
-        let mut dice = Dice::new(self.options.seed);
-        let (mut seen, mut report) = (Seen::default(), ChatterReport::default());
-        let mut mine: Vec<String> = Vec::new();
+        let mut rng = Dice::new(self.options.seed);
+        let (mut view, mut report) = (Seen::default(), ChatterReport::default());
+        let mut unacked: Vec<String> = Vec::new();
         self.socket.join(&self.options.auction).await;
-        while report.said < self.options.lines_max && !seen.closed() {
-            let pause = dice.between(
+        while report.said < self.options.lines_max && !view.closed() {
+            let pause = rng.between(
                 self.options.pause_min.as_millis() as u64,
                 self.options.pause_max.as_millis() as u64,
             );
@@ -85,21 +85,21 @@ impl Chatter {
                         let Some(notice) = notice else { return report };
                         if let Notice::Chat { line, .. } = &notice {
                             report.heard += 1;
-                            let before = mine.len();
-                            mine.retain(|id| *id != line.id);
-                            report.placed += (before - mine.len()) as u64;
+                            let before = unacked.len();
+                            unacked.retain(|id| *id != line.id);
+                            report.placed += (before - unacked.len()) as u64;
                         }
-                        seen.take(&self.options.auction, &notice);
+                        view.take(&self.options.auction, &notice);
                     }
                 }
             }
-            let text = match dice.pick(&self.options.phrases) {
+            let text = match rng.pick(&self.options.phrases) {
                 Some(phrase) => phrase.clone(),
-                None => dice.pick(PHRASES).copied().unwrap_or("!").into(),
+                None => rng.pick(PHRASES).copied().unwrap_or("!").into(),
             };
-            let id = dice.id("c-");
+            let id = rng.id("c-");
             self.socket.chat(&self.options.auction, &id, &text).await;
-            mine.push(id);
+            unacked.push(id);
             report.said += 1;
         }
         report

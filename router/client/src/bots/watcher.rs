@@ -1,4 +1,4 @@
-//! A watcher: follows one auction and keeps the books: every event once, in order, with one hash per version.
+//! A watching bot: follows one auction and counts gaps and duplicates in its event feed.
 
 use super::Seen;
 use crate::{Notice, Notices, Socket, wire::Event};
@@ -6,24 +6,24 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// What a watcher saw.
+/// What a watcher observed.
 #[derive(Clone, Debug, Default)]
 pub struct WatcherReport {
-    /// Events.
+    /// Events received.
     pub events: u64,
-    /// Versions that were skipped without being told.
+    /// Times that sequence numbers were skipped without a snapshot.
     pub gaps: u64,
-    /// Versions that came again.
+    /// Duplicate events.
     pub repeats: u64,
-    /// Times it was told to start over.
+    /// Snapshots received.
     pub snaps: u64,
     /// Connections lost.
     pub losses: u64,
-    /// Newest version.
+    /// The latest sequence number.
     pub seq: u64,
-    /// The close, and when it was here.
+    /// The close event and its arrival time.
     pub close: Option<(Event, Instant)>,
-    /// How long after the countdown's end the close was here; `None`: the countdown was not known.
+    /// How long after the deadline the close arrived. `None` if the countdown was not known.
     pub close_late: Option<Duration>,
 }
 
@@ -36,7 +36,7 @@ pub struct Watcher {
 }
 
 impl Watcher {
-    /// A watcher of `auction`.
+    /// Creates a watcher of `auction`.
     #[must_use]
     pub fn new(socket: Socket, notices: Notices, auction: String) -> Watcher {
         Watcher {
@@ -47,30 +47,30 @@ impl Watcher {
         }
     }
 
-    /// The newest version seen, to wait on.
+    /// Watches the latest sequence number received.
     #[must_use]
     pub fn progress(&self) -> watch::Receiver<u64> {
         self.progress.subscribe()
     }
 
-    /// Watches until the close, or until `stop` says so.
+    /// Watches until the auction closes or `stop` is cancelled.
     pub async fn run(mut self, stop: CancellationToken) -> WatcherReport {
-        let (mut seen, mut report) = (Seen::default(), WatcherReport::default());
+        let (mut view, mut report) = (Seen::default(), WatcherReport::default());
         self.socket.join(&self.auction).await;
-        while !seen.closed() {
+        while !view.closed() {
             let notice = tokio::select! {
                 () = stop.cancelled() => break,
                 notice = self.notices.recv() => notice,
             };
             let Some(notice) = notice else { break };
-            self.book(&notice, &mut report);
-            seen.take(&self.auction, &notice);
+            self.record(&notice, &mut report);
+            view.take(&self.auction, &notice);
             self.progress.send_replace(report.seq);
         }
         report
     }
 
-    fn book(&self, notice: &Notice, report: &mut WatcherReport) {
+    fn record(&self, notice: &Notice, report: &mut WatcherReport) {
         match notice {
             Notice::Lost { .. } => report.losses += 1,
             Notice::Snap { a, position, .. } if *a == self.auction => {
@@ -88,7 +88,7 @@ impl Watcher {
                     }
                 }
                 if event.ty == "close" {
-                    report.close_late = self.late(event, *at);
+                    report.close_late = self.close_delay(event, *at);
                     report.close = Some((event.as_ref().clone(), *at));
                 }
             }
@@ -96,12 +96,14 @@ impl Watcher {
         }
     }
 
-    /// How long the number had been at 0 when the close came.
-    fn late(&self, close: &Event, at: Instant) -> Option<Duration> {
+    /// How long the countdown had been at zero when the close arrived.
+    fn close_delay(&self, close: &Event, at: Instant) -> Option<Duration> {
         let (countdown, edge) = self.socket.countdown(&self.auction)?;
         let then = self.socket.time() - at.elapsed().as_secs_f64() * 1e3;
         let (edge_then, _) = edge.edge_time(then)?;
-        let stamp = countdown.now as f64 + (edge_then - countdown.s);
-        Some(Duration::from_secs_f64((stamp - close.ends_at as f64).max(0.0) / 1e3))
+        let shard_time = countdown.now as f64 + (edge_then - countdown.s);
+        Some(Duration::from_secs_f64(
+            (shard_time - close.ends_at as f64).max(0.0) / 1e3,
+        ))
     }
 }

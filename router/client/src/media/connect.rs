@@ -1,6 +1,6 @@
-//! A peer connection for a program: built, offered, answered, watched.
+//! The peer connection shared by publisher and viewer: setup, offer and answer, and liveness monitoring.
 
-use super::reports::{self, Listener, Said};
+use super::reports::{self, ReportInterceptor, SenderReports};
 use super::{MediaClientError, Signal};
 use async_trait::async_trait;
 use rtc::interceptor::{NackGeneratorBuilder, NackResponderBuilder, Registry, Slot};
@@ -16,16 +16,16 @@ use webrtc::peer_connection::{
     configure_twcc_receiver_only,
 };
 
-/// Between two looks for missing packets.
-const NACK_EVERY: Duration = Duration::from_millis(20);
-/// A lost connection may come back for this long before another is made.
-pub(super) const PATIENCE: Duration = Duration::from_secs(3);
-/// Between two looks at what came.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// With no media on the way, a check is sent this often: a node that lives answers it well within anyone's patience.
-const CHECK_EVERY: Duration = Duration::from_millis(300);
-/// A connection must open within this.
-const OPEN_WITHIN: Duration = Duration::from_secs(10);
+/// Interval of the NACK generator.
+const NACK_INTERVAL: Duration = Duration::from_millis(20);
+/// How long a disconnected ICE connection may take to recover. Also bounds candidate gathering.
+pub(super) const ICE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often the received byte count is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// ICE keepalive interval. A live node thus sends data well within the idle timeouts, even without media.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_millis(300);
+/// Connect timeout.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) fn failed(error: rtc::shared::error::Error) -> MediaClientError {
     MediaClientError::WebRtc(error.to_string())
@@ -80,17 +80,17 @@ impl PeerConnectionEventHandler for Handler {
     }
 
     async fn on_track(&self, track: Arc<dyn TrackRemote>) {
-        // More tracks than a stream can have: not ours.
+        // If the channel is full there are more tracks than a stream can have. Ignore them.
         let _ = self.tracks.try_send(track);
     }
 }
 
-/// A connection that is not yet, or no longer, open.
+/// A peer connection in any state.
 pub(super) struct Connection {
     pub(super) peer: Arc<dyn PeerConnection>,
     pub(super) tracks: mpsc::Receiver<Arc<dyn TrackRemote>>,
-    /// What the other side's reports say.
-    pub(super) said: Said,
+    /// The peer's latest sender reports.
+    pub(super) sender_reports: SenderReports,
     gathered: watch::Receiver<bool>,
     state: watch::Receiver<RTCPeerConnectionState>,
     session: Option<String>,
@@ -101,21 +101,25 @@ impl Connection {
         let mut engine = MediaEngine::default();
         engine.register_codec(vp8(), RtpCodecKind::Video).map_err(failed)?;
         engine.register_codec(opus(), RtpCodecKind::Audio).map_err(failed)?;
-        let said = Said::default();
+        let sender_reports = SenderReports::default();
         let nack = NackGeneratorBuilder::new()
             .with_size(1024)
-            .with_interval(NACK_EVERY)
+            .with_interval(NACK_INTERVAL)
             .with_max_nacks_per_packet(10);
         let registry = Registry::new()
             .with(Slot::NackGenerator, nack.build())
             .with(Slot::NackResponder, NackResponderBuilder::new().build())
-            .with(reports::SLOT, Listener::new(said.clone()));
+            .with(reports::SLOT, ReportInterceptor::new(sender_reports.clone()));
         let registry = configure_rtcp_reports(registry);
         let registry = configure_twcc_receiver_only(registry, &mut engine).map_err(failed)?;
         let settings = SettingEngineBuilder::new()
             .with_multicast_dns_mode(rtc::ice::mdns::MulticastDnsMode::Disabled)
             .with_include_loopback_candidate(true)
-            .with_ice_timeouts(Some(Duration::from_secs(2)), Some(PATIENCE), Some(CHECK_EVERY))
+            .with_ice_timeouts(
+                Some(Duration::from_secs(2)),
+                Some(ICE_TIMEOUT),
+                Some(KEEPALIVE_INTERVAL),
+            )
             .build();
         let (gathered, when_gathered) = watch::channel(false);
         let (state, states) = watch::channel(RTCPeerConnectionState::New);
@@ -136,20 +140,20 @@ impl Connection {
         Ok(Connection {
             peer: Arc::new(peer),
             tracks: tracks_in,
-            said,
+            sender_reports,
             gathered: when_gathered,
             state: states,
             session: None,
         })
     }
 
-    /// Offers, takes the answer, and waits until the connection is open.
+    /// Performs the offer and answer exchange and waits until the connection is open.
     pub(super) async fn open(&mut self, signal: &dyn Signal) -> Result<(), MediaClientError> {
         let offer = self.peer.create_offer(None).await.map_err(failed)?;
         self.peer.set_local_description(offer).await.map_err(failed)?;
-        let late = |_| MediaClientError::WebRtc("it took too long".into());
-        let gathering = tokio::time::timeout(PATIENCE, self.gathered.wait_for(|done| *done));
-        gathering.await.map_err(late)?.ok();
+        let timed_out = |_| MediaClientError::WebRtc("it took too long".into());
+        let gathering = tokio::time::timeout(ICE_TIMEOUT, self.gathered.wait_for(|done| *done));
+        gathering.await.map_err(timed_out)?.ok();
         let local = self
             .peer
             .local_description()
@@ -165,9 +169,9 @@ impl Connection {
                 RTCPeerConnectionState::Connected | RTCPeerConnectionState::Failed | RTCPeerConnectionState::Closed
             )
         });
-        let state = *tokio::time::timeout(OPEN_WITHIN, open)
+        let state = *tokio::time::timeout(CONNECT_TIMEOUT, open)
             .await
-            .map_err(late)?
+            .map_err(timed_out)?
             .map_err(|_| MediaClientError::WebRtc("gone".into()))?;
         if state == RTCPeerConnectionState::Connected {
             Ok(())
@@ -176,7 +180,7 @@ impl Connection {
         }
     }
 
-    /// Returns when the connection is lost for good.
+    /// Resolves when the connection has failed or closed, or stays disconnected for `ICE_TIMEOUT`.
     pub(super) fn lost(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut state = self.state.clone();
         async move {
@@ -185,7 +189,7 @@ impl Connection {
                 let change = state.changed();
                 match now {
                     RTCPeerConnectionState::Failed | RTCPeerConnectionState::Closed => return,
-                    RTCPeerConnectionState::Disconnected => match tokio::time::timeout(PATIENCE, change).await {
+                    RTCPeerConnectionState::Disconnected => match tokio::time::timeout(ICE_TIMEOUT, change).await {
                         Ok(Ok(())) => {}
                         _ => return,
                     },
@@ -199,43 +203,43 @@ impl Connection {
         }
     }
 
-    /// Returns when nothing came for `patience`: no media, no report, no answer to a check.
-    pub(super) fn silent(&self, patience: Duration) -> impl Future<Output = ()> + Send + use<> {
+    /// Resolves when nothing was received for `timeout`: no media, RTCP or STUN response.
+    pub(super) fn silent(&self, timeout: Duration) -> impl Future<Output = ()> + Send + use<> {
         let peer = self.peer.clone();
         async move {
-            let (mut bytes, mut heard) = (0, Instant::now());
-            let mut look = tokio::time::interval(LOOK_EVERY);
+            let (mut bytes, mut last_received) = (0, Instant::now());
+            let mut poll = tokio::time::interval(POLL_INTERVAL);
             loop {
-                look.tick().await;
+                poll.tick().await;
                 let report = peer.get_stats(Instant::now(), StatsSelector::None).await;
                 let now = report.transport().map_or(0, |transport| transport.bytes_received);
                 if now != bytes {
-                    (bytes, heard) = (now, Instant::now());
-                } else if heard.elapsed() > patience {
+                    (bytes, last_received) = (now, Instant::now());
+                } else if last_received.elapsed() > timeout {
                     return;
                 }
             }
         }
     }
 
-    /// Ends the connection, and the session at the node if there is a way to tell it. Only who leaves for good waits until
-    /// the node knows: one that is gone must not hold up the next connection.
-    pub(super) async fn close(self, signal: Option<Arc<dyn Signal>>, for_good: bool) {
-        let told = async move {
+    /// Closes the connection and, given `signal`, deletes the session at the node. Only a final close waits for the
+    /// deletion, so that a dead node cannot delay a reconnect.
+    pub(super) async fn close(self, signal: Option<Arc<dyn Signal>>, is_final: bool) {
+        let delete_session = async move {
             if let (Some(session), Some(signal)) = (&self.session, signal) {
                 signal.end(session).await;
             }
         };
-        if for_good {
-            told.await;
+        if is_final {
+            delete_session.await;
         } else {
-            tokio::spawn(told);
+            tokio::spawn(delete_session);
         }
         let _ = self.peer.close().await;
     }
 }
 
-/// The wait before the `tries`-th try, with jitter: 0.1 s doubling to 2 s.
+/// The jittered delay before attempt number `tries`: 0.1 s, doubling up to 2 s.
 pub(super) fn backoff(tries: u32) -> Duration {
     let base = Duration::from_millis(100) * 2u32.pow(tries.min(5));
     base.min(Duration::from_secs(2))

@@ -1,4 +1,4 @@
-//! IVF, the simplest container there is: a header, then frames with their length and time.
+//! Reader for the IVF container: a file header, then frames prefixed with their length and timestamp.
 
 use super::MediaClientError;
 use bytes::Bytes;
@@ -55,7 +55,7 @@ mod tests {
     use crate::media::CLIP;
 
     #[test]
-    fn our_clip_is_what_it_says() {
+    fn the_bundled_clip_matches_its_description() {
         let clip = Clip::parse(&Bytes::from_static(CLIP)).unwrap();
         assert_eq!((clip.frames.len(), clip.rate), (160, (20, 1)));
         // The frame tag's lowest bit is 0 for a keyframe: one each second.
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_files_are_refused() {
+    fn rejects_truncated_files() {
         for end in [0, 3, 31, 40, 100, CLIP.len() - 1] {
             assert!(Clip::parse(&Bytes::from_static(&CLIP[..end])).is_err(), "cut to {end}");
         }

@@ -1,13 +1,14 @@
-//! Live video for programs: a synthetic seller (WHIP) and a viewer that counts what it sees (WHEP).
+//! Headless WebRTC clients: a synthetic publisher (WHIP) and a viewer that collects statistics (WHEP).
 //!
 //! ```text
 //!   Publisher: clip.ivf --> VP8 packets --> peer connection --WHIP--> node ~~> node --WHEP--> Viewer: frames, gaps
 //! ```
 //!
-//! Both keep at it: a connection that is lost, or a node that answers no more, is tried again with growing waits and
-//! jitter. As in the page, the judge is what comes and not the state of ICE, which needs many seconds to notice a dead
-//! node: a connection over which nothing at all comes any more is left, and the next one is made elsewhere. Nothing is decoded: a viewer counts whole pictures by their packets, and reads the picture's number from
-//! the VP8 descriptor, where our publisher puts a running count.
+//! Both reconnect with jittered exponential backoff. ICE takes many seconds to detect a dead node, so, like the web
+//! client, they fail over as soon as a connection stops delivering any data.
+//!
+//! Nothing is decoded. The viewer reassembles frames from packets and identifies them by the VP8 PictureID, which the
+//! publisher sets to a running count.
 
 mod connect;
 pub mod ivf;
@@ -25,32 +26,32 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The loop that a synthetic seller publishes: 640x360, 20 pictures a second, a keyframe each second, 8 s. How its
-/// picture number is drawn is written in `assets/make_clip.py`, which makes it.
+/// The clip that the publisher loops: 8 s of 640x360 at 20 fps, with a keyframe every second. `assets/make_clip.py`
+/// generates it and documents how the frame number is drawn.
 pub const CLIP: &[u8] = include_bytes!("../../assets/clip.ivf");
 
-/// A picture, as it is sent or became whole.
+/// A video frame that was sent or completely received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Picture {
-    /// Its number, as its publisher counts (15 bits), if it is told.
+    /// Its 15-bit VP8 PictureID, if present.
     pub number: Option<u16>,
-    /// It needs no other.
+    /// Whether it is a keyframe.
     pub keyframe: bool,
-    /// When.
+    /// When it was sent or completed.
     pub at: Instant,
 }
 
-/// Told of every picture, on the task that handles it: it must be quick, and must not wait.
+/// A per-frame callback. It runs on the media task, so it must be fast and must not block.
 #[derive(Clone)]
 pub struct OnPicture(Arc<dyn Fn(Picture) + Send + Sync>);
 
 impl OnPicture {
-    /// Tells `tell`.
-    pub fn new(tell: impl Fn(Picture) + Send + Sync + 'static) -> OnPicture {
-        OnPicture(Arc::new(tell))
+    /// Wraps a callback.
+    pub fn new(callback: impl Fn(Picture) + Send + Sync + 'static) -> OnPicture {
+        OnPicture(Arc::new(callback))
     }
 
-    fn tell(&self, number: Option<u16>, keyframe: bool) {
+    fn call(&self, number: Option<u16>, keyframe: bool) {
         let at = Instant::now();
         (self.0)(Picture { number, keyframe, at });
     }
@@ -62,13 +63,13 @@ impl std::fmt::Debug for OnPicture {
     }
 }
 
-/// A media call failed.
+/// Why a WHIP or WHEP operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum MediaClientError {
     /// The peer connection failed.
     #[error("WebRTC: {0}")]
     WebRtc(String),
-    /// The node refused, with its status and problem.
+    /// The node rejected the offer.
     #[error("refused with {status}: {body}")]
     Refused {
         /// HTTP status.
@@ -76,22 +77,22 @@ pub enum MediaClientError {
         /// The problem document.
         body: String,
     },
-    /// The node didn't answer.
+    /// The node did not respond.
     #[error("no answer: {0}")]
     NoAnswer(String),
-    /// The clip isn't a VP8 IVF file.
+    /// The clip is not a valid VP8 IVF file.
     #[error("the clip can't be read: {0}")]
     BadClip(&'static str),
 }
 
-/// How offers reach a node: WHIP and WHEP over HTTP, or, in tests, straight into it.
+/// The signalling channel to a node: WHIP or WHEP over HTTP, or a direct call in tests.
 #[async_trait]
 pub trait Signal: Send + Sync + 'static {
-    /// Gives an offer; gets the answer, and the name of the session.
+    /// Sends an SDP offer. Returns the SDP answer and the session's identifier.
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError>;
     /// Ends a session.
     async fn end(&self, session: &str);
-    /// The node fell silent: the next offer had better go to another one.
+    /// Reports that the node is unresponsive, so that the next offer goes to another one.
     fn left(&self) {}
 }
 
@@ -104,7 +105,7 @@ pub struct HttpSignal {
 }
 
 impl HttpSignal {
-    /// `urls`: the endpoint at each node that may be asked (`http://…/whep/{auction}`), tried in turn.
+    /// `urls` are the endpoint's URLs at each node (`http://…/whep/{auction}`), in failover order.
     pub fn new(urls: Vec<String>, token: Option<String>) -> Result<HttpSignal, MediaClientError> {
         let http = crate::tls::http()
             .connect_timeout(Duration::from_secs(2))
@@ -137,7 +138,7 @@ impl Signal for HttpSignal {
             .ok_or(MediaClientError::NoAnswer("no URL".into()))?;
         let request = self.http.post(url).header("content-type", "application/sdp").body(sdp);
         let failed = |error: reqwest::Error| {
-            // The next try goes to the next node.
+            // Fail over to the next node.
             self.left();
             MediaClientError::NoAnswer(error.to_string())
         };
@@ -168,7 +169,7 @@ impl Signal for HttpSignal {
 
     async fn end(&self, session: &str) {
         if !session.is_empty() {
-            // A node that is gone ends the session by itself.
+            // Ignore errors: a dead node has no session left to end.
             let _ = self.authorized(self.http.delete(session)).send().await;
         }
     }

@@ -1,4 +1,4 @@
-//! The synthetic seller: publishes a clip in a loop by WHIP until it is told to stop.
+//! A synthetic WHIP publisher that loops a clip until it is stopped.
 
 use super::connect::{Connection, backoff, failed, opus, vp8};
 use super::ivf::Clip;
@@ -23,20 +23,20 @@ use webrtc::rtp_transceiver::RtpSender;
 const SILENCE: [u8; 3] = [0xf8, 0xff, 0xfe];
 const SILENCE_EVERY: Duration = Duration::from_millis(20);
 const SILENCE_TICKS: u32 = 960;
-/// A node that takes a stream in reports on it several times a second; one that is silent this long is gone: the page's
-/// patience.
-const DEAD: Duration = Duration::from_millis(2_000);
+/// The node counts as dead after this long without data, as in the web client. A live one sends RTCP several times a
+/// second.
+const IDLE_TIMEOUT: Duration = Duration::from_millis(2_000);
 
-/// What a synthetic seller sends.
+/// Configuration of a [`Publisher`].
 #[derive(Clone, Debug)]
 pub struct PublisherOptions {
-    /// The clip, a VP8 IVF file; ours by default.
+    /// A VP8 IVF file. Defaults to [`CLIP`].
     pub clip: Bytes,
-    /// A silent Opus track beside it.
+    /// Whether to add a silent Opus track.
     pub audio: bool,
-    /// Address that the connection binds to.
+    /// Local address to bind to.
     pub bind: IpAddr,
-    /// Told of each picture as it is sent; of one whose sending failed, again when it is sent anew.
+    /// Called for each frame as it is sent, and again if a failed frame is re-sent.
     pub on_picture: Option<OnPicture>,
 }
 
@@ -51,66 +51,66 @@ impl Default for PublisherOptions {
     }
 }
 
-/// A running synthetic seller.
+/// A running publisher.
 pub struct Publisher {
     stop: CancellationToken,
-    quiet: Arc<AtomicBool>,
+    skip_delete: Arc<AtomicBool>,
     sent: watch::Receiver<u64>,
     task: tokio::task::JoinHandle<()>,
 }
 
 impl Publisher {
-    /// Starts to publish, and keeps at it over lost connections.
+    /// Starts a publisher that reconnects until it is stopped.
     pub fn start(options: PublisherOptions, signal: Arc<dyn Signal>) -> Result<Publisher, MediaClientError> {
         let clip = Clip::parse(&options.clip)?;
         let stop = CancellationToken::new();
         let (counter, sent) = watch::channel(0);
-        let quiet = Arc::new(AtomicBool::new(false));
-        let run = Run {
+        let skip_delete = Arc::new(AtomicBool::new(false));
+        let run = PublisherTask {
             options,
             clip,
             signal,
             counter,
-            quiet: quiet.clone(),
+            skip_delete: skip_delete.clone(),
             stop: stop.clone(),
         };
         Ok(Publisher {
             stop,
-            quiet,
+            skip_delete,
             sent,
-            task: tokio::spawn(run.keep_at_it()),
+            task: tokio::spawn(run.reconnect_loop()),
         })
     }
 
-    /// Pictures sent so far, as they are sent.
+    /// Watches the number of frames sent.
     pub fn sent(&self) -> watch::Receiver<u64> {
         self.sent.clone()
     }
 
-    /// Ends the publication at the node, and waits until that is done.
+    /// Ends the session at the node and waits for that to finish.
     pub async fn stop(self) {
         self.stop.cancel();
         let _ = self.task.await;
     }
 
-    /// Leaves without ending the session at the node: its connection closes, and no DELETE is sent.
+    /// Closes the connection without sending the WHIP DELETE, so that the node's session is not ended.
     pub async fn leave(self) {
-        self.quiet.store(true, Ordering::Relaxed);
+        self.skip_delete.store(true, Ordering::Relaxed);
         self.stop().await;
     }
 }
 
-struct Run {
+struct PublisherTask {
     options: PublisherOptions,
     clip: Clip,
     signal: Arc<dyn Signal>,
     counter: watch::Sender<u64>,
-    quiet: Arc<AtomicBool>,
+    skip_delete: Arc<AtomicBool>,
     stop: CancellationToken,
 }
 
 /// One outgoing track.
-struct Out {
+struct OutgoingTrack {
     track: Arc<TrackLocalStaticRTP>,
     sender: Arc<dyn RtpSender>,
     ssrc: u32,
@@ -119,8 +119,12 @@ struct Out {
     timestamp: u32,
 }
 
-impl Out {
-    async fn add(connection: &Connection, kind: RtpCodecKind, codec: RTCRtpCodec) -> Result<Out, MediaClientError> {
+impl OutgoingTrack {
+    async fn add(
+        connection: &Connection,
+        kind: RtpCodecKind,
+        codec: RTCRtpCodec,
+    ) -> Result<OutgoingTrack, MediaClientError> {
         let ssrc = rand::random();
         let name = if kind == RtpCodecKind::Video { "video" } else { "audio" };
         let encoding = RTCRtpEncodingParameters {
@@ -134,7 +138,7 @@ impl Out {
         let track = MediaStreamTrack::new("seller".into(), name.into(), name.into(), kind, vec![encoding]);
         let track = Arc::new(TrackLocalStaticRTP::new(track));
         let sender = connection.peer.add_track(track.clone()).await.map_err(failed)?;
-        Ok(Out {
+        Ok(OutgoingTrack {
             track,
             sender,
             ssrc,
@@ -144,7 +148,7 @@ impl Out {
         })
     }
 
-    /// The payload type is known once the answer is there.
+    /// Reads the negotiated payload type. Call after the answer is applied.
     async fn negotiated(&mut self) -> Result<(), MediaClientError> {
         let parameters = self.sender.get_parameters().await.map_err(failed)?;
         let codec = parameters.rtp_parameters.codecs.first();
@@ -172,12 +176,12 @@ impl Out {
     }
 }
 
-impl Run {
-    async fn keep_at_it(self) {
+impl PublisherTask {
+    async fn reconnect_loop(self) {
         let mut tries = 0;
         while !self.stop.is_cancelled() {
             let before = *self.counter.borrow();
-            if let Err(error) = self.once().await {
+            if let Err(error) = self.run_connection().await {
                 tracing::debug!(%error, "a publication ended");
             }
             tries = if *self.counter.borrow() > before { 0 } else { tries + 1 };
@@ -188,18 +192,18 @@ impl Run {
         }
     }
 
-    async fn once(&self) -> Result<(), MediaClientError> {
+    async fn run_connection(&self) -> Result<(), MediaClientError> {
         let mut connection = Connection::build(self.options.bind).await?;
         let result = self.publish(&mut connection).await;
-        let signal = (!self.quiet.load(Ordering::Relaxed)).then(|| self.signal.clone());
+        let signal = (!self.skip_delete.load(Ordering::Relaxed)).then(|| self.signal.clone());
         connection.close(signal, result.is_ok()).await;
         result
     }
 
     async fn publish(&self, connection: &mut Connection) -> Result<(), MediaClientError> {
-        let mut video = Out::add(connection, RtpCodecKind::Video, vp8().rtp_codec).await?;
+        let mut video = OutgoingTrack::add(connection, RtpCodecKind::Video, vp8().rtp_codec).await?;
         let mut audio = match self.options.audio {
-            true => Some(Out::add(connection, RtpCodecKind::Audio, opus().rtp_codec).await?),
+            true => Some(OutgoingTrack::add(connection, RtpCodecKind::Audio, opus().rtp_codec).await?),
             false => None,
         };
         tokio::select! {
@@ -210,10 +214,10 @@ impl Run {
         if let Some(audio) = &mut audio {
             audio.negotiated().await?;
         }
-        let (lost, silent) = (connection.lost(), connection.silent(DEAD));
-        let sound = async {
+        let (lost, silent) = (connection.lost(), connection.silent(IDLE_TIMEOUT));
+        let send_audio = async {
             match &mut audio {
-                Some(audio) => self.silence(audio).await,
+                Some(audio) => self.send_silence(audio).await,
                 None => std::future::pending().await,
             }
         };
@@ -224,22 +228,22 @@ impl Run {
                 self.signal.left();
                 Err(MediaClientError::WebRtc("the node fell silent".into()))
             }
-            ended = self.pictures(&mut video) => ended,
-            ended = sound => ended,
+            ended = self.send_video(&mut video) => ended,
+            ended = send_audio => ended,
         }
     }
 
-    async fn pictures(&self, video: &mut Out) -> Result<(), MediaClientError> {
+    async fn send_video(&self, video: &mut OutgoingTrack) -> Result<(), MediaClientError> {
         let (rate, scale) = self.clip.rate;
-        let mut pace = tokio::time::interval(Duration::from_secs_f64(f64::from(scale) / f64::from(rate)));
+        let mut ticker = tokio::time::interval(Duration::from_secs_f64(f64::from(scale) / f64::from(rate)));
         let ticks = 90_000 * scale / rate;
         loop {
             for frame in &self.clip.frames {
-                pace.tick().await;
-                let picture = *self.counter.borrow() as u16;
-                let payloads = packetise(frame, picture);
-                if let Some(tell) = &self.options.on_picture {
-                    tell.tell(Some(picture & 0x7fff), frame.first().is_some_and(|tag| tag & 1 == 0));
+                ticker.tick().await;
+                let picture_id = *self.counter.borrow() as u16;
+                let payloads = packetise(frame, picture_id);
+                if let Some(callback) = &self.options.on_picture {
+                    callback.call(Some(picture_id & 0x7fff), frame.first().is_some_and(|tag| tag & 1 == 0));
                 }
                 let last = payloads.len() - 1;
                 for (index, payload) in payloads.into_iter().enumerate() {
@@ -251,10 +255,10 @@ impl Run {
         }
     }
 
-    async fn silence(&self, audio: &mut Out) -> Result<(), MediaClientError> {
-        let mut pace = tokio::time::interval(SILENCE_EVERY);
+    async fn send_silence(&self, audio: &mut OutgoingTrack) -> Result<(), MediaClientError> {
+        let mut ticker = tokio::time::interval(SILENCE_EVERY);
         loop {
-            pace.tick().await;
+            ticker.tick().await;
             audio.send(Bytes::from_static(&SILENCE), false).await?;
             audio.timestamp = audio.timestamp.wrapping_add(SILENCE_TICKS);
         }

@@ -1,4 +1,4 @@
-//! What the other side's sender reports say, listened to on the way in: which moment of its clock an RTP time is.
+//! An interceptor that records incoming RTCP sender reports, and a delay estimate based on them.
 
 use parking_lot::Mutex;
 use rtc::interceptor::{Interceptor, Packet, Slot, StreamInfo, TaggedPacket};
@@ -9,35 +9,35 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Nearest to the wire.
+/// The interceptor position closest to the network.
 pub(super) const SLOT: Slot = Slot::Custom(500);
-/// Packets of which the least late one counts.
+/// Number of packets over which the minimum delay is taken.
 const RECENT: usize = 50;
 
-/// By SSRC: NTP time (32.32) and RTP time of the newest report.
+/// NTP time (32.32 fixed point) and RTP timestamp of the latest sender report, by SSRC.
 #[derive(Clone, Default)]
-pub(super) struct Said(Arc<Mutex<HashMap<u32, (u64, u32)>>>);
+pub(super) struct SenderReports(Arc<Mutex<HashMap<u32, (u64, u32)>>>);
 
-/// How late a track's packets are by its reports.
-pub(super) struct Late {
-    said: Said,
+/// Estimates a track's delay from capture to arrival.
+pub(super) struct DelayEstimator {
+    sender_reports: SenderReports,
     rate: u32,
     recent: VecDeque<i64>,
 }
 
-impl Late {
-    pub(super) fn new(said: Said, rate: u32) -> Late {
-        Late {
-            said,
+impl DelayEstimator {
+    pub(super) fn new(sender_reports: SenderReports, rate: u32) -> DelayEstimator {
+        DelayEstimator {
+            sender_reports,
             rate,
             recent: VecDeque::new(),
         }
     }
 
-    /// A packet is here, `now` µs after a moment that all tracks share. Gives how late the least late of the newest was, in µs
-    /// from a zero that all tracks share too.
+    /// Records a packet that arrived at `now` (µs). Once the window is full, returns its minimum delay in µs. The zero
+    /// is arbitrary but shared by all tracks.
     pub(super) fn packet(&mut self, ssrc: u32, timestamp: u32, now: i64) -> Option<i64> {
-        let (ntp, rtp) = self.said.0.lock().get(&ssrc).copied()?;
+        let (ntp, rtp) = self.sender_reports.0.lock().get(&ssrc).copied()?;
         let ticks = i64::from(timestamp.wrapping_sub(rtp) as i32);
         let captured = ((u128::from(ntp) * 1_000_000) >> 32) as i64 + ticks * 1_000_000 / i64::from(self.rate);
         self.recent.push_back(now - captured);
@@ -52,24 +52,24 @@ impl Late {
     }
 }
 
-/// The listener; everything passes.
+/// Records sender reports and passes all packets through.
 #[derive(Default)]
-pub(super) struct Listener {
-    said: Said,
+pub(super) struct ReportInterceptor {
+    sender_reports: SenderReports,
     inward: VecDeque<TaggedPacket>,
     outward: VecDeque<TaggedPacket>,
 }
 
-impl Listener {
-    pub(super) fn new(said: Said) -> Listener {
-        Listener {
-            said,
-            ..Listener::default()
+impl ReportInterceptor {
+    pub(super) fn new(sender_reports: SenderReports) -> ReportInterceptor {
+        ReportInterceptor {
+            sender_reports,
+            ..ReportInterceptor::default()
         }
     }
 }
 
-impl Protocol<TaggedPacket, TaggedPacket, ()> for Listener {
+impl Protocol<TaggedPacket, TaggedPacket, ()> for ReportInterceptor {
     type Rout = TaggedPacket;
     type Wout = TaggedPacket;
     type Eout = ();
@@ -82,10 +82,10 @@ impl Protocol<TaggedPacket, TaggedPacket, ()> for Listener {
                 .iter()
                 .filter_map(|packet| packet.as_any().downcast_ref::<SenderReport>())
             {
-                let mut said = self.said.0.lock();
-                // A connection has few streams; a peer that invents more is told nothing by us.
-                if said.len() < 16 || said.contains_key(&report.ssrc) {
-                    said.insert(report.ssrc, (report.ntp_time, report.rtp_time));
+                let mut sender_reports = self.sender_reports.0.lock();
+                // A connection has few streams, so bound the map against a peer that invents SSRCs.
+                if sender_reports.len() < 16 || sender_reports.contains_key(&report.ssrc) {
+                    sender_reports.insert(report.ssrc, (report.ntp_time, report.rtp_time));
                 }
             }
         }
@@ -107,7 +107,7 @@ impl Protocol<TaggedPacket, TaggedPacket, ()> for Listener {
     }
 }
 
-impl Interceptor for Listener {
+impl Interceptor for ReportInterceptor {
     fn bind_local_stream(&mut self, _: &StreamInfo) {}
     fn unbind_local_stream(&mut self, _: &StreamInfo) {}
     fn bind_remote_stream(&mut self, _: &StreamInfo) {}
@@ -119,15 +119,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lateness_is_told_once_enough_packets_came_and_counts_the_least() {
-        let said = Said::default();
-        said.0.lock().insert(7, (10 << 32, 900_000));
-        let mut late = Late::new(said, 90_000);
+    fn reports_the_minimum_delay_once_the_window_is_full() {
+        let sender_reports = SenderReports::default();
+        sender_reports.0.lock().insert(7, (10 << 32, 900_000));
+        let mut delay = DelayEstimator::new(sender_reports, 90_000);
         for n in 0..49 {
-            assert_eq!(late.packet(7, 900_000, 10_000_000 + 500 + n), None);
+            assert_eq!(delay.packet(7, 900_000, 10_000_000 + 500 + n), None);
         }
-        assert_eq!(late.packet(8, 0, 0), None, "nothing was said of it");
-        // A second later by its RTP time, 300 µs late.
-        assert_eq!(late.packet(7, 990_000, 11_000_300), Some(300));
+        assert_eq!(delay.packet(8, 0, 0), None, "no sender report for this SSRC");
+        // Captured a second after the report and delayed by 300 µs.
+        assert_eq!(delay.packet(7, 990_000, 11_000_300), Some(300));
     }
 }

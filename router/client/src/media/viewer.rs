@@ -1,8 +1,8 @@
-//! A viewer that counts: packets, whole pictures, holes. What it sees is a watch channel, so that whoever waits for
-//! pictures waits for them and not for a while.
+//! A WHEP viewer that counts packets, complete frames and losses. Its statistics are a watch channel, so callers can
+//! wait for frames instead of sleeping.
 
 use super::connect::{Connection, backoff, failed};
-use super::reports::{Late, Said};
+use super::reports::{DelayEstimator, SenderReports};
 use super::vp8::Frames;
 use super::{MediaClientError, OnPicture, Signal};
 use rtc::rtp_transceiver::rtp_sender::RtpCodecKind;
@@ -14,15 +14,15 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use webrtc::media_stream::track_remote::{TrackRemote, TrackRemoteEvent};
 
-/// A node over which nothing came for this long is gone: the page's patience.
-const DEAD: Duration = Duration::from_secs(1);
+/// The node counts as dead after this long without data, as in the web client.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How a viewer connects.
+/// Configuration of a [`Viewer`].
 #[derive(Clone, Debug)]
 pub struct ViewerOptions {
-    /// Address that the connection binds to.
+    /// Local address to bind to.
     pub bind: IpAddr,
-    /// Told of each picture as it becomes whole.
+    /// Called for each completed frame.
     pub on_picture: Option<OnPicture>,
 }
 
@@ -35,10 +35,10 @@ impl Default for ViewerOptions {
     }
 }
 
-/// What a viewer has seen since it started, over all its connections.
+/// A viewer's statistics, accumulated over all its connections.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Seen {
-    /// The connection is open.
+    /// Whether a connection is open.
     pub connected: bool,
     /// Connections so far.
     pub connections: u64,
@@ -46,22 +46,22 @@ pub struct Seen {
     pub packets: u64,
     /// Audio packets.
     pub audio_packets: u64,
-    /// Whole pictures.
+    /// Complete frames.
     pub frames: u64,
     /// Keyframes among them.
     pub keyframes: u64,
-    /// Video packets missing: not here, not yet made good by a retransmission.
+    /// Video packets that are missing and were not recovered by retransmission.
     pub missing: u64,
-    /// The newest whole picture's number, as its publisher counts (15 bits).
+    /// PictureID of the latest complete frame.
     pub picture: Option<u16>,
-    /// From the offer to the open connection, and to the first whole picture; of the newest connection.
+    /// Time from the offer until the latest connection opened.
     pub opened_after: Option<Duration>,
-    /// See `opened_after`.
+    /// Time from the offer until the latest connection's first complete frame.
     pub first_frame_after: Option<Duration>,
-    /// How late video comes by its node's reports: the least late of the newest 50 packets, in µs from a zero of the
-    /// connection's. Only its difference to the sound's means something.
+    /// Video delay according to sender reports: the minimum over the last 50 packets. Its zero is arbitrary, so only
+    /// the difference from `audio_late_us` (the A/V skew) is meaningful.
     pub video_late_us: Option<i64>,
-    /// The same of sound.
+    /// The same for audio.
     pub audio_late_us: Option<i64>,
 }
 
@@ -73,11 +73,11 @@ pub struct Viewer {
 }
 
 impl Viewer {
-    /// Starts to watch, and keeps at it over lost connections.
+    /// Starts a viewer that reconnects until it is stopped.
     pub fn start(options: ViewerOptions, signal: Arc<dyn Signal>) -> Viewer {
         let stop = CancellationToken::new();
         let (out, seen) = watch::channel(Seen::default());
-        let run = Run {
+        let run = ViewerTask {
             options,
             signal,
             seen: Arc::new(out),
@@ -86,35 +86,35 @@ impl Viewer {
         Viewer {
             stop,
             seen,
-            task: tokio::spawn(run.keep_at_it()),
+            task: tokio::spawn(run.reconnect_loop()),
         }
     }
 
-    /// What it has seen, as it sees it.
+    /// Watches the viewer's statistics.
     pub fn seen(&self) -> watch::Receiver<Seen> {
         self.seen.clone()
     }
 
-    /// Ends the session, and waits until that is done.
+    /// Ends the session and waits for that to finish.
     pub async fn stop(self) {
         self.stop.cancel();
         let _ = self.task.await;
     }
 }
 
-struct Run {
+struct ViewerTask {
     options: ViewerOptions,
     signal: Arc<dyn Signal>,
     seen: Arc<watch::Sender<Seen>>,
     stop: CancellationToken,
 }
 
-impl Run {
-    async fn keep_at_it(self) {
+impl ViewerTask {
+    async fn reconnect_loop(self) {
         let mut tries = 0;
         while !self.stop.is_cancelled() {
             let before = self.seen.borrow().connections;
-            if let Err(error) = self.once().await {
+            if let Err(error) = self.run_connection().await {
                 tracing::debug!(%error, "a viewer's connection ended");
             }
             self.seen.send_modify(|seen| seen.connected = false);
@@ -130,7 +130,7 @@ impl Run {
         }
     }
 
-    async fn once(&self) -> Result<(), MediaClientError> {
+    async fn run_connection(&self) -> Result<(), MediaClientError> {
         let mut connection = Connection::build(self.options.bind).await?;
         let result = self.watch(&mut connection).await;
         connection.close(Some(self.signal.clone()), result.is_ok()).await;
@@ -162,7 +162,7 @@ impl Run {
             seen.first_frame_after = None;
         });
         let mut counting = tokio::task::JoinSet::new();
-        let (lost, silent) = (connection.lost(), connection.silent(DEAD));
+        let (lost, silent) = (connection.lost(), connection.silent(IDLE_TIMEOUT));
         tokio::pin!(lost, silent);
         loop {
             tokio::select! {
@@ -173,8 +173,8 @@ impl Run {
                     return Err(MediaClientError::WebRtc("the node fell silent".into()));
                 }
                 Some(track) = connection.tracks.recv() => {
-                    let tell = self.options.on_picture.clone();
-                    counting.spawn(count(track, self.seen.clone(), tell, (began, connection.said.clone())));
+                    let callback = self.options.on_picture.clone();
+                    counting.spawn(count(track, self.seen.clone(), callback, (began, connection.sender_reports.clone())));
                 }
             }
         }
@@ -184,39 +184,39 @@ impl Run {
 async fn count(
     track: Arc<dyn TrackRemote>,
     seen: Arc<watch::Sender<Seen>>,
-    tell: Option<OnPicture>,
-    (began, said): (Instant, Said),
+    callback: Option<OnPicture>,
+    (began, sender_reports): (Instant, SenderReports),
 ) {
     let video = track.kind().await == RtpCodecKind::Video;
-    let mut late = Late::new(said, if video { 90_000 } else { 48_000 });
+    let mut delay = DelayEstimator::new(sender_reports, if video { 90_000 } else { 48_000 });
     let mut frames = Frames::default();
-    // What earlier connections missed stays missed.
+    // Losses of earlier connections stay counted.
     let before = seen.borrow().missing;
     while let Some(event) = track.poll().await {
         let TrackRemoteEvent::OnRtpPacket(packet) = event else {
             continue;
         };
         let header = &packet.header;
-        let late_us = late.packet(header.ssrc, header.timestamp, began.elapsed().as_micros() as i64);
+        let delay_us = delay.packet(header.ssrc, header.timestamp, began.elapsed().as_micros() as i64);
         if !video {
             seen.send_modify(|seen| {
                 seen.audio_packets += 1;
-                seen.audio_late_us = late_us;
+                seen.audio_late_us = delay_us;
             });
             continue;
         }
-        let whole = frames.packet(header.sequence_number, header.timestamp, header.marker, &packet.payload);
-        if let (Some(tell), Some(whole)) = (&tell, whole) {
-            tell.tell(whole.picture, whole.keyframe);
+        let frame = frames.packet(header.sequence_number, header.timestamp, header.marker, &packet.payload);
+        if let (Some(callback), Some(frame)) = (&callback, frame) {
+            callback.call(frame.picture, frame.keyframe);
         }
         seen.send_modify(|seen| {
             seen.packets += 1;
-            seen.video_late_us = late_us;
+            seen.video_late_us = delay_us;
             seen.missing = before + frames.missing();
-            if let Some(whole) = whole {
+            if let Some(frame) = frame {
                 seen.frames += 1;
-                seen.keyframes += u64::from(whole.keyframe);
-                seen.picture = whole.picture.or(seen.picture);
+                seen.keyframes += u64::from(frame.keyframe);
+                seen.picture = frame.picture.or(seen.picture);
                 seen.first_frame_after = seen.first_frame_after.or(Some(began.elapsed()));
             }
         });

@@ -1,16 +1,16 @@
-//! VP8 in RTP (RFC 7741): frames cut into packets, and packets counted back into whole frames.
+//! VP8 over RTP (RFC 7741): packetisation, and frame reassembly for statistics.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use std::collections::BTreeMap;
 
-/// Payload bytes of a packet, descriptor included: fits any path with room for RTP, SRTP and a trunk.
+/// Maximum payload size including the descriptor. It leaves room for RTP, SRTP and trunk headers within any MTU.
 pub const PAYLOAD_MAX: usize = 1_100;
 const DESCRIPTOR: usize = 4;
-/// Frames that may be incomplete at once; the oldest is given up.
-const OPEN_MAX: usize = 64;
+/// Maximum number of incomplete frames. Beyond it the oldest is dropped.
+const PARTIAL_FRAMES_MAX: usize = 64;
 
-/// Cuts a frame into payloads: descriptor with a 15-bit picture id, then the bytes. As browsers do it they are about equal, and
-/// those that are a byte longer come last.
+/// Splits a frame into payloads, each with a descriptor that has a 15-bit PictureID. As in browsers, the sizes are
+/// nearly equal, and those one byte longer come last.
 pub fn packetise(frame: &Bytes, picture: u16) -> Vec<Bytes> {
     let count = frame.len().div_ceil(PAYLOAD_MAX - DESCRIPTOR);
     let mut payloads = Vec::with_capacity(count);
@@ -18,9 +18,9 @@ pub fn packetise(frame: &Bytes, picture: u16) -> Vec<Bytes> {
     for left in (1..=count).rev() {
         let end = at + (frame.len() - at) / left;
         let mut payload = BytesMut::with_capacity(end - at + DESCRIPTOR);
-        // X; S on the first packet; partition 0.
+        // X bit, S bit on the first packet, partition 0.
         payload.put_u8(0x80 | if at == 0 { 0x10 } else { 0 });
-        // I: a picture id follows, in two bytes.
+        // I bit: a PictureID follows.
         payload.put_u8(0x80);
         payload.put_u16(0x8000 | (picture & 0x7fff));
         payload.extend_from_slice(&frame[at..end]);
@@ -30,18 +30,18 @@ pub fn packetise(frame: &Bytes, picture: u16) -> Vec<Bytes> {
     payloads
 }
 
-/// What a packet's descriptor says.
+/// A parsed VP8 payload descriptor.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Descriptor {
-    /// First packet of its picture.
+    /// Whether this is the first packet of a frame.
     pub starts: bool,
-    /// The picture's number, if it is told.
+    /// The PictureID, if present.
     pub picture: Option<u16>,
-    /// A keyframe starts here.
+    /// Whether this is the first packet of a keyframe.
     pub keyframe: bool,
 }
 
-/// Reads a payload's descriptor. None: cut short.
+/// Parses a payload's descriptor. `None` if it is truncated.
 pub fn descriptor(payload: &[u8]) -> Option<Descriptor> {
     let first = *payload.first()?;
     let starts = first & 0x10 != 0 && first & 0x07 == 0;
@@ -71,7 +71,7 @@ pub fn descriptor(payload: &[u8]) -> Option<Descriptor> {
 }
 
 #[derive(Default)]
-struct Open {
+struct PartialFrame {
     first: Option<u64>,
     last: Option<u64>,
     packets: u64,
@@ -79,57 +79,57 @@ struct Open {
     keyframe: bool,
 }
 
-/// A whole frame.
+/// A completely received frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Whole {
-    /// Its number, if told.
+    /// The PictureID, if present.
     pub picture: Option<u16>,
-    /// It needs no other.
+    /// Whether it is a keyframe.
     pub keyframe: bool,
 }
 
-/// Counts packets back into frames, in whatever order they come.
+/// Detects complete frames among packets that arrive in any order.
 #[derive(Default)]
 pub struct Frames {
-    /// By extended timestamp order of arrival: timestamp to frame.
-    open: BTreeMap<u32, Open>,
+    /// Incomplete frames by RTP timestamp.
+    partial: BTreeMap<u32, PartialFrame>,
     /// Sequence numbers missing below the newest.
     missing: std::collections::BTreeSet<u64>,
     newest: Option<u64>,
-    given_up: u64,
+    lost: u64,
 }
 
 impl Frames {
-    /// A packet came. Gives the frame that it completed.
+    /// Records a packet. Returns its frame if that is now complete.
     pub fn packet(&mut self, sequence: u16, timestamp: u32, marker: bool, payload: &[u8]) -> Option<Whole> {
         let number = self.number(sequence)?;
         let described = descriptor(payload)?;
-        let open = self.open.entry(timestamp).or_default();
-        open.packets += 1;
-        open.picture = open.picture.or(described.picture);
-        open.keyframe |= described.keyframe;
+        let partial = self.partial.entry(timestamp).or_default();
+        partial.packets += 1;
+        partial.picture = partial.picture.or(described.picture);
+        partial.keyframe |= described.keyframe;
         if described.starts {
-            open.first = Some(number);
+            partial.first = Some(number);
         }
         if marker {
-            open.last = Some(number);
+            partial.last = Some(number);
         }
-        if let (Some(first), Some(last)) = (open.first, open.last)
-            && open.packets == last + 1 - first
+        if let (Some(first), Some(last)) = (partial.first, partial.last)
+            && partial.packets == last + 1 - first
         {
-            let open = self.open.remove(&timestamp)?;
+            let partial = self.partial.remove(&timestamp)?;
             return Some(Whole {
-                picture: open.picture,
-                keyframe: open.keyframe,
+                picture: partial.picture,
+                keyframe: partial.keyframe,
             });
         }
-        if self.open.len() > OPEN_MAX {
-            self.open.pop_first();
+        if self.partial.len() > PARTIAL_FRAMES_MAX {
+            self.partial.pop_first();
         }
         None
     }
 
-    /// The extended number; None: it came twice.
+    /// Extends a sequence number. `None` for a duplicate.
     fn number(&mut self, sequence: u16) -> Option<u64> {
         let Some(newest) = self.newest else {
             let number = (1 << 16) + u64::from(sequence);
@@ -143,7 +143,7 @@ impl Frames {
             self.newest = Some(number);
             while self.missing.len() > 1024 {
                 self.missing.pop_first();
-                self.given_up += 1;
+                self.lost += 1;
             }
             Some(number)
         } else {
@@ -151,9 +151,9 @@ impl Frames {
         }
     }
 
-    /// Packets that are missing so far: those that may still come, and those that won't.
+    /// Number of missing packets, including those that may still arrive.
     pub fn missing(&self) -> u64 {
-        self.missing.len() as u64 + self.given_up
+        self.missing.len() as u64 + self.lost
     }
 }
 
@@ -168,12 +168,12 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_comes_back_whole_in_any_order() {
+    fn a_frame_completes_in_any_packet_order() {
         let payloads = packetise(&frame(3_000, true), 77);
         assert_eq!(payloads.len(), 3);
         for order in [[0, 1, 2], [2, 1, 0], [1, 2, 0]] {
             let mut frames = Frames::default();
-            // A frame before, so that the order of ours is known.
+            // An earlier frame establishes the starting sequence number.
             frames.packet(9, 1, true, &packetise(&frame(10, false), 76)[0]);
             let whole: Vec<Whole> = order
                 .iter()
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hole_is_missed_until_it_is_filled_and_twice_counts_once() {
+    fn a_gap_counts_as_missing_until_filled_and_duplicates_are_ignored() {
         let payloads = packetise(&frame(3_000, false), 1);
         let mut frames = Frames::default();
         assert_eq!(frames.packet(65_535, 5, false, &payloads[0]), None);
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn descriptors_that_are_cut_are_none() {
+    fn rejects_truncated_descriptors() {
         for cut in [&[][..], &[0x80], &[0x80, 0x80], &[0x80, 0x80, 0x80], &[0x10]] {
             assert_eq!(descriptor(cut), None, "{cut:?}");
         }

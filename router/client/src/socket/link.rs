@@ -1,4 +1,4 @@
-//! One connection: a WebSocket to one node, its frames as types. No memory beyond the connection.
+//! One WebSocket connection to one node, with typed messages. It keeps no state across connections.
 
 use crate::wire::{ClientFrame, ServerFrame};
 use futures_util::{FutureExt, SinkExt, StreamExt};
@@ -9,25 +9,25 @@ use tokio_tungstenite::{
     tungstenite::{Message, protocol::WebSocketConfig},
 };
 
-/// Largest message that an edge may send, bytes: a snapshot with its newest events.
+/// Maximum size of an incoming message in bytes. The largest is a snapshot with its recent events.
 const MESSAGE_MAX: usize = 4 << 20;
 
-/// What a connection can bring.
-pub(super) enum Arrival {
-    /// A message.
+/// The result of one read.
+pub(super) enum Incoming {
+    /// A protocol message.
     Frame(Box<ServerFrame>),
-    /// Something without meaning for us (a WebSocket ping, an unreadable frame).
-    Nothing,
-    /// The end, with the edge's close code if it gave one.
+    /// A control frame or an unparsable message.
+    Ignored,
+    /// The connection closed, with the edge's close code if it sent one.
     End(Option<u16>),
 }
 
-/// A live connection.
+/// An open connection.
 pub(super) struct Link(WebSocketStream<MaybeTlsStream<TcpStream>>);
 
 impl Link {
-    /// Connects to the `/ws` of a base URL.
-    pub(super) async fn open(base: &str, within: Duration) -> Option<Link> {
+    /// Connects to the `/ws` endpoint under a base URL.
+    pub(super) async fn open(base: &str, timeout: Duration) -> Option<Link> {
         let url = format!("{}/ws", base.trim_end_matches('/').replacen("http", "ws", 1));
         let config = WebSocketConfig::default()
             .read_buffer_size(4 << 10)
@@ -35,7 +35,7 @@ impl Link {
             .max_message_size(Some(MESSAGE_MAX))
             .max_frame_size(Some(MESSAGE_MAX));
         let connecting = tokio_tungstenite::connect_async_with_config(url, Some(config), true);
-        match tokio::time::timeout(within, connecting).await {
+        match tokio::time::timeout(timeout, connecting).await {
             Ok(Ok((socket, _))) => Some(Link(socket)),
             Ok(Err(error)) => {
                 tracing::debug!(base, %error, "no connection");
@@ -45,12 +45,12 @@ impl Link {
         }
     }
 
-    /// Sends a frame; false: the connection is dead.
+    /// Sends a message. Returns false if the connection is dead.
     pub(super) async fn send(&mut self, frame: &ClientFrame<'_>) -> bool {
         self.feed(frame).await && self.flush().await
     }
 
-    /// Puts a frame behind those that leave with the next `flush`; false: the connection is dead.
+    /// Buffers a message until the next `flush`. Returns false if the connection is dead.
     pub(super) async fn feed(&mut self, frame: &ClientFrame<'_>) -> bool {
         let Ok(text) = serde_json::to_string(frame) else {
             return true;
@@ -58,29 +58,29 @@ impl Link {
         self.0.feed(Message::text(text)).await.is_ok()
     }
 
-    /// Sends what was fed, in one write if it is small; false: the connection is dead.
+    /// Writes the buffered messages. Returns false if the connection is dead.
     pub(super) async fn flush(&mut self) -> bool {
         self.0.flush().await.is_ok()
     }
 
-    /// What has come already, if anything has.
-    pub(super) fn ready(&mut self) -> Option<Arrival> {
+    /// Returns the next message if it has already arrived.
+    pub(super) fn try_next(&mut self) -> Option<Incoming> {
         self.next().now_or_never()
     }
 
-    /// The next thing that comes. Cancel-safe.
-    pub(super) async fn next(&mut self) -> Arrival {
+    /// Waits for the next message. Cancel-safe.
+    pub(super) async fn next(&mut self) -> Incoming {
         match self.0.next().await {
             Some(Ok(Message::Text(text))) => match ServerFrame::parse(&text) {
-                Ok(frame) => Arrival::Frame(Box::new(frame)),
+                Ok(frame) => Incoming::Frame(Box::new(frame)),
                 Err(error) => {
                     tracing::warn!(%error, "a frame was not understood");
-                    Arrival::Nothing
+                    Incoming::Ignored
                 }
             },
-            Some(Ok(Message::Close(close))) => Arrival::End(close.map(|c| c.code.into())),
-            Some(Ok(_)) => Arrival::Nothing,
-            Some(Err(_)) | None => Arrival::End(None),
+            Some(Ok(Message::Close(close))) => Incoming::End(close.map(|c| c.code.into())),
+            Some(Ok(_)) => Incoming::Ignored,
+            Some(Err(_)) | None => Incoming::End(None),
         }
     }
 }

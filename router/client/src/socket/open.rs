@@ -1,50 +1,52 @@
-//! What a socket keeps open over its connections: bids without a verdict, and the rooms that it follows.
+//! Socket state that outlives a connection: pending bids and subscriptions.
 
 use super::{BidError, Position};
 use crate::wire::Verdict;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-/// A stamp that was told so long ago says too little of when a bid is sent.
-const TOLD_MAX: Duration = Duration::from_secs(60);
-/// A bid without a verdict.
-pub(super) struct Waiting {
+/// A clock reading older than this is too stale to date a bid.
+const READING_MAX_AGE: Duration = Duration::from_secs(60);
+/// A bid that awaits its verdict.
+pub(super) struct PendingBid {
     pub(super) amount: u64,
-    /// What is said of when it was first sent, once it was: the same each time.
+    /// The bid's `sent` field, fixed at the first transmission and repeated on retries. `None` until then.
     pub(super) sent: Option<Option<u64>>,
-    pub(super) answer: oneshot::Sender<Result<Verdict, BidError>>,
-    /// Send (again) when this comes.
+    pub(super) reply: oneshot::Sender<Result<Verdict, BidError>>,
+    /// When to send or re-send it.
     pub(super) send_at: Instant,
-    /// Give up when this comes.
+    /// When to give up.
     pub(super) until: Instant,
-    /// Times that it was put off.
-    pub(super) put_off: u32,
+    /// Number of retryable errors so far.
+    pub(super) retries: u32,
 }
 
-impl Waiting {
-    /// What is said of when it was first sent, if that wasn't before: now.
+impl PendingBid {
+    /// The bid's `sent` field, taken from the subscription on first use.
     pub(super) fn first_sent(&mut self, room: Option<&Room>) -> Option<u64> {
-        *self.sent.get_or_insert_with(|| room.and_then(Room::past))
+        *self.sent.get_or_insert_with(|| room.and_then(Room::shard_time))
     }
 }
 
-/// A followed auction.
+/// A subscription to one auction.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Room {
-    /// The newest place in order: where a resume starts.
+    /// The last position received in order, from which a resume starts.
     pub(super) position: Option<Position>,
-    /// A gap was found and a resume is under way: don't ask for it once per event.
+    /// Whether a resume is in flight, so that one gap triggers only one.
     pub(super) resuming: bool,
-    /// The edge couldn't let us in: ask again when this comes.
+    /// When to retry a join that failed with a retryable error.
     pub(super) join_at: Option<Instant>,
-    /// The newest reading of its clock while that ran, and when it was told.
-    pub(super) told: Option<(u64, Instant)>,
+    /// The latest reading of the running shard clock, and when it arrived.
+    pub(super) clock_reading: Option<(u64, Instant)>,
 }
 
 impl Room {
-    /// A moment on the auction's clock that is certainly past: what was told, for a clock never goes back. No more is made of
-    /// it than that: whether the clock went on since then, who wasn't told doesn't know.
-    pub(super) fn past(&self) -> Option<u64> {
-        self.told.filter(|(_, at)| at.elapsed() < TOLD_MAX).map(|(now, _)| now)
+    /// A lower bound on the current shard time: the latest reading. It is not extrapolated, because the clock may have
+    /// stalled since.
+    pub(super) fn shard_time(&self) -> Option<u64> {
+        self.clock_reading
+            .filter(|(_, at)| at.elapsed() < READING_MAX_AGE)
+            .map(|(now, _)| now)
     }
 }

@@ -1,14 +1,14 @@
-//! The task behind a socket: everything that must survive a connection lives here.
+//! The background task of a socket. It owns everything that must survive a reconnect.
 
 use super::{
-    Ask, BidError, Notice, Position, Shared, SocketOptions,
-    link::{Arrival, Link},
+    BidError, Notice, Position, Request, Shared, SocketOptions,
+    link::{Incoming, Link},
     ms,
-    open::{Room, Waiting},
+    open::{PendingBid, Room},
 };
 use crate::{
     clock::Countdown,
-    dice::Dice,
+    rng::Dice,
     wire::{ClientFrame, Event, Problem, ServerFrame, Verdict},
 };
 use parking_lot::Mutex;
@@ -19,119 +19,119 @@ use std::{
 };
 use tokio::sync::{mpsc, oneshot};
 
-/// Lines of chat that wait to come back; the oldest is forgotten beyond it (chat is not money).
-const LINES_MAX: usize = 32;
+/// Maximum number of unacknowledged chat messages. Beyond it the oldest is dropped, since chat is best-effort.
+const CHATS_MAX: usize = 32;
 
-/// A join that came to nothing for now is sent again after so long, ms.
-const JOIN_AGAIN_MS: std::ops::Range<u64> = 1_000..2_000;
+/// Delay before a join that failed with a retryable error is sent again.
+const JOIN_RETRY_MS: std::ops::Range<u64> = 1_000..2_000;
 
-/// Frames and asks that are taken before anything else is looked at.
-const TURN: usize = 64;
-/// A bid that is put off waits twice as long each time, up to so many times.
-const PUT_OFF_MAX: u32 = 5;
-/// The longest that a bid is put off, however often it was.
-const PUT_OFF_MS_MAX: u64 = 4_000;
+/// Most messages or requests handled in one batch before timers are checked.
+const BATCH_MAX: usize = 64;
+/// Most doublings of a bid's retry backoff.
+const RETRY_DOUBLINGS_MAX: u32 = 5;
+/// Upper bound on a bid's retry backoff.
+const RETRY_DELAY_MAX_MS: u64 = 4_000;
 
-/// A connection that lived so many times as long as it was waited for was no failure …
-const LIVED_WAITS: u32 = 4;
-/// … if it lived for so long at least: who is thrown out at once is not wanted there.
-const LIVED_MIN: Duration = Duration::from_millis(500);
+/// A connection resets the backoff if it lasted this many times the delay that preceded it.
+const STABLE_FACTOR: u32 = 4;
+/// It must also have lasted this long, since an immediate close means that the edge rejected it.
+const STABLE_MIN: Duration = Duration::from_millis(500);
 
-/// Failures in a row, once a connection has ended that lived so long and was waited for so long. (Were it judged by its
-/// life alone, nodes that die one after another would make people wait for seconds before they try the one that lives.)
+/// The count of consecutive failures after a connection ends. The lifetime is compared with the preceding delay, so
+/// that nodes failing in quick succession do not make a client wait seconds before it tries a healthy one.
 fn failures_after(failures: u32, lived: Duration, waited: Duration) -> u32 {
-    if lived >= (waited * LIVED_WAITS).max(LIVED_MIN) {
+    if lived >= (waited * STABLE_FACTOR).max(STABLE_MIN) {
         0
     } else {
         failures + 1
     }
 }
 
-/// Bids that were given up without a verdict, and may be sent again: of so many it is remembered when they were first sent.
+/// How many timed-out bids keep their `sent` field, in case the caller retries them.
 const GIVEN_UP_MAX: usize = 256;
 
-/// Why a connection was left.
-enum Left {
-    /// All handles are gone.
+/// Why a connection ended.
+enum Disconnect {
+    /// All handles were dropped.
     Done,
-    /// The connection ended.
+    /// The connection failed or was closed by the edge.
     Lost(Option<u16>),
-    /// The caller wants another one.
-    Asked,
+    /// The caller requested a reconnect.
+    Requested,
 }
 
 pub(super) struct Task {
     options: SocketOptions,
-    inbox: mpsc::Receiver<Ask>,
+    inbox: mpsc::Receiver<Request>,
     notices: mpsc::Sender<Notice>,
     shared: Arc<Mutex<Shared>>,
-    born: Instant,
-    dice: Dice,
+    origin: Instant,
+    rng: Dice,
     rooms: BTreeMap<String, Room>,
-    bids: BTreeMap<(String, String), Waiting>,
-    /// Bids that ended without a verdict, and what was said of when they were first sent.
+    bids: BTreeMap<(String, String), PendingBid>,
+    /// Bids that ended without a verdict, with their `sent` field.
     given_up: VecDeque<((String, String), Option<u64>)>,
-    /// No bid is due before this: only then are they looked through. (It may be early: then the look finds nothing.)
+    /// No bid or join is due before this, which avoids scanning them on every wakeup. It may be too early.
     due: Instant,
-    /// (auction, id, text) of lines that didn't come back yet.
-    lines: Vec<(String, String, String)>,
+    /// (auction, id, text) of chat messages that have not been echoed yet.
+    chats: Vec<(String, String, String)>,
     pings: u64,
-    /// (number, our time) of the newest ping.
+    /// Number and send time of the latest ping.
     pinged: Option<(u64, Instant)>,
 }
 
 impl Task {
     pub(super) fn new(
         options: SocketOptions,
-        inbox: mpsc::Receiver<Ask>,
+        inbox: mpsc::Receiver<Request>,
         notices: mpsc::Sender<Notice>,
         shared: Arc<Mutex<Shared>>,
-        born: Instant,
+        origin: Instant,
     ) -> Task {
-        let dice = Dice::new(options.seed);
+        let rng = Dice::new(options.seed);
         let (rooms, bids) = (BTreeMap::new(), BTreeMap::new());
         Task {
             options,
             inbox,
             notices,
             shared,
-            born,
-            dice,
+            origin,
+            rng,
             rooms,
             bids,
             given_up: VecDeque::new(),
-            due: born,
-            lines: Vec::new(),
+            due: origin,
+            chats: Vec::new(),
             pings: 0,
             pinged: None,
         }
     }
 
-    /// Connects, serves, reconnects; ends with the last handle, or where coming back is useless.
+    /// The reconnect loop. Ends when the last handle is dropped or the edge closes with a fatal code.
     pub(super) async fn run(mut self) {
         let mut at = self.options.first;
         let (mut failures, mut waited) = (0u32, Duration::ZERO);
         while !self.options.nodes.is_empty() {
             let base = self.options.nodes[at % self.options.nodes.len()].clone();
-            let left = match Link::open(&base, self.options.connect_max).await {
+            let ended = match Link::open(&base, self.options.connect_max).await {
                 Some(link) => {
                     let before = Instant::now();
-                    let left = self.serve(link).await;
+                    let ended = self.serve(link).await;
                     failures = failures_after(failures, before.elapsed(), waited);
                     self.shared.lock().node = None;
-                    left
+                    ended
                 }
                 None => {
                     failures += 1;
-                    Left::Lost(None)
+                    Disconnect::Lost(None)
                 }
             };
-            let wait = match left {
-                Left::Done => return,
-                Left::Asked => Duration::ZERO,
-                Left::Lost(code) => {
+            let wait = match ended {
+                Disconnect::Done => return,
+                Disconnect::Requested => Duration::ZERO,
+                Disconnect::Lost(code) => {
                     let last = matches!(code, Some(4400 | 4401));
-                    self.tell(Notice::Lost {
+                    self.notify(Notice::Lost {
                         code,
                         last,
                         at: Instant::now(),
@@ -151,7 +151,8 @@ impl Task {
         }
     }
 
-    /// How long to wait before the next node: a draining edge sends us on at once, a crowded one asks for patience.
+    /// The delay before the next connection: minimal after a draining edge (4503), maximal after an overloaded one
+    /// (4408, 4429), otherwise exponential.
     fn backoff(&mut self, code: Option<u16>, failures: u32) -> Duration {
         let (min, max) = (
             self.options.backoff_min.as_millis() as u64,
@@ -162,21 +163,21 @@ impl Task {
             Some(4408 | 4429) => max,
             _ => min.saturating_mul(1 << failures.min(10)).min(max),
         };
-        Duration::from_millis(self.dice.between(top / 2, top))
+        Duration::from_millis(self.rng.between(top / 2, top))
     }
 
-    /// Waits between connections, still taking asks; false: all handles are gone.
+    /// Waits between connections while still accepting requests. Returns false if all handles were dropped.
     async fn wait(&mut self, time: Duration) -> bool {
         let until = tokio::time::Instant::now() + time;
         loop {
             tokio::select! {
                 () = tokio::time::sleep_until(until) => return true,
-                ask = self.inbox.recv() => match ask {
-                    Some(ask) => {
-                        if let Some(Ask::Bid { a, id, amount, answer }) = self.note(ask) {
+                request = self.inbox.recv() => match request {
+                    Some(request) => {
+                        if let Some(Request::Bid { a, id, amount, reply }) = self.apply_request(request) {
                             let key = (a, id);
                             let sent = self.sent_before(&key);
-                            self.keep(key, amount, sent, answer, Instant::now());
+                            self.track_bid(key, amount, sent, reply, Instant::now());
                         }
                     }
                     None => return false,
@@ -186,98 +187,101 @@ impl Task {
         }
     }
 
-    /// One connection, from its greeting to its end.
-    async fn serve(&mut self, mut link: Link) -> Left {
+    /// Runs one connection until it ends.
+    async fn serve(&mut self, mut link: Link) -> Disconnect {
         self.shared.lock().edge.clear();
         self.pinged = None;
-        if !self.greet(&mut link).await {
-            return Left::Lost(None);
+        if !self.restore_session(&mut link).await {
+            return Disconnect::Lost(None);
         }
         let mut ping_at = Instant::now();
-        let mut heard = Instant::now();
-        // Made once, and set anew only where it would be late: most wakes are for a frame or an ask.
-        let mut alarm = std::pin::pin!(tokio::time::sleep_until(ping_at.into()));
+        let mut last_read = Instant::now();
+        // One timer, reset only when it would fire too late, because most wakeups are for a message or a request.
+        let mut timer = std::pin::pin!(tokio::time::sleep_until(ping_at.into()));
         loop {
             let now = Instant::now();
-            if now.saturating_duration_since(heard) > self.options.silence_max {
-                return Left::Lost(None);
+            if now.saturating_duration_since(last_read) > self.options.silence_max {
+                return Disconnect::Lost(None);
             }
             if now >= ping_at {
                 ping_at = now + self.options.ping_every;
                 self.pings += 1;
                 self.pinged = Some((self.pings, Instant::now()));
                 if !link.send(&ClientFrame::Ping { c: self.pings }).await {
-                    return Left::Lost(None);
+                    return Disconnect::Lost(None);
                 }
             }
             if self.due <= now {
                 self.expire();
                 if !self.join_due(&mut link).await || !self.send_due(&mut link).await {
-                    return Left::Lost(None);
+                    return Disconnect::Lost(None);
                 }
             }
             let wake = self.due.min(ping_at).into();
-            if wake < alarm.deadline() || alarm.is_elapsed() {
-                alarm.as_mut().reset(wake);
+            if wake < timer.deadline() || timer.is_elapsed() {
+                timer.as_mut().reset(wake);
             }
-            let left = tokio::select! {
-                arrival = link.next() => {
-                    heard = Instant::now();
-                    self.arrived(arrival, heard, &mut link).await
+            let ended = tokio::select! {
+                incoming = link.next() => {
+                    last_read = Instant::now();
+                    self.on_incoming(incoming, last_read, &mut link).await
                 }
-                ask = self.inbox.recv() => self.asked(ask, &mut link).await,
-                () = &mut alarm => None,
+                request = self.inbox.recv() => self.on_requests(request, &mut link).await,
+                () = &mut timer => None,
             };
-            if let Some(left) = left {
-                return left;
+            if let Some(ended) = ended {
+                return ended;
             }
         }
     }
 
-    /// Takes what arrived, and what came with it.
-    async fn arrived(&mut self, first: Arrival, at: Instant, link: &mut Link) -> Option<Left> {
-        let mut arrival = first;
-        for turn in 1..=TURN {
-            match arrival {
-                Arrival::Frame(frame) => {
-                    if !self.hear(*frame, at, link).await {
-                        return Some(Left::Lost(None));
+    /// Handles a message and any others that have already arrived.
+    async fn on_incoming(&mut self, first: Incoming, at: Instant, link: &mut Link) -> Option<Disconnect> {
+        let mut incoming = first;
+        for n in 1..=BATCH_MAX {
+            match incoming {
+                Incoming::Frame(frame) => {
+                    if !self.on_frame(*frame, at, link).await {
+                        return Some(Disconnect::Lost(None));
                     }
                 }
-                Arrival::Nothing => {}
-                Arrival::End(code) => return Some(Left::Lost(code)),
+                Incoming::Ignored => {}
+                Incoming::End(code) => return Some(Disconnect::Lost(code)),
             }
-            if turn == TURN {
+            if n == BATCH_MAX {
                 break;
             }
-            arrival = link.ready()?;
+            incoming = link.try_next()?;
         }
         None
     }
 
-    /// Takes an ask, and those that wait behind it: their bids leave together.
-    async fn asked(&mut self, first: Option<Ask>, link: &mut Link) -> Option<Left> {
-        let Some(mut ask) = first else { return Some(Left::Done) };
-        for turn in 1..=TURN {
-            if matches!(ask, Ask::Reconnect) {
-                return Some(Left::Asked);
+    /// Handles a request and any others that are queued, and flushes their bids in one write.
+    async fn on_requests(&mut self, first: Option<Request>, link: &mut Link) -> Option<Disconnect> {
+        let Some(mut request) = first else {
+            return Some(Disconnect::Done);
+        };
+        for n in 1..=BATCH_MAX {
+            if matches!(request, Request::Reconnect) {
+                return Some(Disconnect::Requested);
             }
-            if !self.act(ask, link).await {
-                return Some(Left::Lost(None));
+            if !self.send_request(request, link).await {
+                return Some(Disconnect::Lost(None));
             }
-            if turn == TURN {
+            if n == BATCH_MAX {
                 break;
             }
             match self.inbox.try_recv() {
-                Ok(next) => ask = next,
+                Ok(next) => request = next,
                 Err(_) => break,
             }
         }
-        (!link.flush().await).then_some(Left::Lost(None))
+        (!link.flush().await).then_some(Disconnect::Lost(None))
     }
 
-    /// Signs in, joins every room from where we were, says what was not heard; bids follow as they are due: now.
-    async fn greet(&mut self, link: &mut Link) -> bool {
+    /// Authenticates, resumes every subscription, re-sends unacknowledged chat messages and marks all pending bids as
+    /// due.
+    async fn restore_session(&mut self, link: &mut Link) -> bool {
         if let Some(token) = &self.options.token
             && !link.send(&ClientFrame::Hello { token }).await
         {
@@ -288,19 +292,19 @@ impl Task {
                 return false;
             }
         }
-        for (a, id, text) in &self.lines {
+        for (a, id, text) in &self.chats {
             if !link.send(&ClientFrame::Chat { a, id, text }).await {
                 return false;
             }
         }
         let now = Instant::now();
-        self.bids.values_mut().for_each(|waiting| waiting.send_at = now);
+        self.bids.values_mut().for_each(|pending| pending.send_at = now);
         self.due = now;
         true
     }
 
     async fn send_join(&mut self, a: &str, from: Option<Position>, link: &mut Link) -> bool {
-        self.tell(Notice::Joining {
+        self.notify(Notice::Joining {
             a: a.into(),
             from,
             at: Instant::now(),
@@ -331,7 +335,7 @@ impl Task {
         true
     }
 
-    /// Sends the bids that are due, together, and finds when the next one will be.
+    /// Sends the bids that are due in one write, and computes the next due time.
     async fn send_due(&mut self, link: &mut Link) -> bool {
         let now = Instant::now();
         let mut due = now + self.options.resend_after;
@@ -340,63 +344,63 @@ impl Task {
             .values()
             .filter_map(|room| room.join_at)
             .fold(due, Instant::min);
-        for ((a, id), waiting) in &mut self.bids {
-            if waiting.send_at <= now {
-                waiting.send_at = now + self.options.resend_after;
-                let amount = waiting.amount;
-                let sent = waiting.first_sent(self.rooms.get(a));
+        for ((a, id), pending) in &mut self.bids {
+            if pending.send_at <= now {
+                pending.send_at = now + self.options.resend_after;
+                let amount = pending.amount;
+                let sent = pending.first_sent(self.rooms.get(a));
                 if !link.feed(&ClientFrame::Bid { a, id, amount, sent }).await {
                     return false;
                 }
             }
-            due = due.min(waiting.send_at).min(waiting.until);
+            due = due.min(pending.send_at).min(pending.until);
         }
         self.due = due;
         link.flush().await
     }
 
-    /// Answers bids whose time is over, and forgets those that nobody waits for.
+    /// Fails the bids that timed out or whose caller is gone.
     fn expire(&mut self) {
         let now = Instant::now();
-        let over: Vec<_> = self
+        let expired: Vec<_> = self
             .bids
             .iter()
-            .filter(|(_, w)| w.until <= now || w.answer.is_closed())
+            .filter(|(_, w)| w.until <= now || w.reply.is_closed())
             .map(|(k, _)| k.clone())
             .collect();
-        for key in over {
-            self.answer(&key, Err(BidError::Unknown));
+        for key in expired {
+            self.complete_bid(&key, Err(BidError::Unknown));
         }
     }
 
-    fn answer(&mut self, key: &(String, String), verdict: Result<Verdict, BidError>) {
-        if let Some(waiting) = self.bids.remove(key) {
-            if let (Err(BidError::Unknown), Some(sent)) = (&verdict, waiting.sent) {
+    fn complete_bid(&mut self, key: &(String, String), verdict: Result<Verdict, BidError>) {
+        if let Some(pending) = self.bids.remove(key) {
+            if let (Err(BidError::Unknown), Some(sent)) = (&verdict, pending.sent) {
                 if self.given_up.len() == GIVEN_UP_MAX {
                     self.given_up.pop_front();
                 }
                 self.given_up.push_back((key.clone(), sent));
             }
-            let _ = waiting.answer.send(verdict);
+            let _ = pending.reply.send(verdict);
         }
     }
 
-    /// Takes an ask while connected: notes it, and feeds or sends what can't wait for the next round.
-    async fn act(&mut self, ask: Ask, link: &mut Link) -> bool {
-        match self.note(ask) {
-            Some(Ask::Bid { a, id, amount, answer }) => {
+    /// Records a request and writes it to the connection. A bid is buffered until the next flush.
+    async fn send_request(&mut self, request: Request, link: &mut Link) -> bool {
+        match self.apply_request(request) {
+            Some(Request::Bid { a, id, amount, reply }) => {
                 let key = (a, id);
                 let before = self.sent_before(&key);
-                let sent = before.unwrap_or_else(|| self.rooms.get(&key.0).and_then(Room::past));
+                let sent = before.unwrap_or_else(|| self.rooms.get(&key.0).and_then(Room::shard_time));
                 let (a, id) = (&key.0, &key.1);
                 let fed = link.feed(&ClientFrame::Bid { a, id, amount, sent }).await;
-                let again = Instant::now() + self.options.resend_after;
-                self.keep(key, amount, Some(sent), answer, again);
+                let resend_at = Instant::now() + self.options.resend_after;
+                self.track_bid(key, amount, Some(sent), reply, resend_at);
                 fed
             }
-            Some(Ask::Join { a, from }) => self.send_join(&a, from, link).await,
-            Some(Ask::Leave { a }) => link.send(&ClientFrame::Leave { a: &a }).await,
-            Some(Ask::Chat { a, id, text }) => {
+            Some(Request::Join { a, from }) => self.send_join(&a, from, link).await,
+            Some(Request::Leave { a }) => link.send(&ClientFrame::Leave { a: &a }).await,
+            Some(Request::Chat { a, id, text }) => {
                 link.send(&ClientFrame::Chat {
                     a: &a,
                     id: &id,
@@ -408,81 +412,81 @@ impl Task {
         }
     }
 
-    /// A bid that waits for its verdict, and is sent (again) at `send_at`.
-    fn keep(
+    /// Registers a pending bid, to be sent or re-sent at `send_at`.
+    fn track_bid(
         &mut self,
         key: (String, String),
         amount: u64,
         sent: Option<Option<u64>>,
-        answer: oneshot::Sender<Result<Verdict, BidError>>,
+        reply: oneshot::Sender<Result<Verdict, BidError>>,
         send_at: Instant,
     ) {
         let until = Instant::now() + self.options.bid_patience;
-        let put_off = 0;
+        let retries = 0;
         self.due = self.due.min(send_at).min(until);
-        let waiting = Waiting {
+        let pending = PendingBid {
             amount,
             sent,
-            answer,
+            reply,
             send_at,
             until,
-            put_off,
+            retries,
         };
-        self.bids.insert(key, waiting);
+        self.bids.insert(key, pending);
     }
 
-    /// What was said of when an id was first sent, if it was.
+    /// The `sent` field of an earlier bid with this key, if there was one.
     fn sent_before(&mut self, key: &(String, String)) -> Option<Option<u64>> {
         let known = self.given_up.iter().position(|(bid, _)| bid == key);
         if let Some(known) = known.and_then(|at| self.given_up.remove(at)) {
             return Some(known.1);
         }
-        // Only while two wait under one id.
-        self.bids.get(key).and_then(|waiting| waiting.sent)
+        // This applies only if two callers use the same key concurrently.
+        self.bids.get(key).and_then(|pending| pending.sent)
     }
 
-    /// Takes an ask into memory; gives back what should be sent at once.
-    fn note(&mut self, ask: Ask) -> Option<Ask> {
-        match ask {
-            Ask::Bid { a, id, amount, answer } => {
+    /// Applies a request to the task's state, and returns it if it should also be sent.
+    fn apply_request(&mut self, request: Request) -> Option<Request> {
+        match request {
+            Request::Bid { a, id, amount, reply } => {
                 if self.bids.len() >= self.options.bids_max {
-                    // Some of them may have nobody who waits any more.
+                    // Some callers may have given up.
                     self.expire();
                 }
                 if self.bids.len() >= self.options.bids_max {
-                    let _ = answer.send(Err(BidError::Full));
+                    let _ = reply.send(Err(BidError::Full));
                     return None;
                 }
-                Some(Ask::Bid { a, id, amount, answer })
+                Some(Request::Bid { a, id, amount, reply })
             }
-            Ask::Join { a, from } => {
-                let told = self.rooms.get(&a).and_then(|room| room.told);
+            Request::Join { a, from } => {
+                let clock_reading = self.rooms.get(&a).and_then(|room| room.clock_reading);
                 let room = Room {
                     position: from,
-                    told,
+                    clock_reading,
                     ..Room::default()
                 };
                 self.rooms.insert(a.clone(), room);
-                Some(Ask::Join { a, from })
+                Some(Request::Join { a, from })
             }
-            Ask::Leave { a } => {
+            Request::Leave { a } => {
                 self.rooms.remove(&a);
                 self.shared.lock().countdowns.remove(&a);
-                Some(Ask::Leave { a })
+                Some(Request::Leave { a })
             }
-            Ask::Chat { a, id, text } => {
-                if self.lines.len() == LINES_MAX {
-                    self.lines.remove(0);
+            Request::Chat { a, id, text } => {
+                if self.chats.len() == CHATS_MAX {
+                    self.chats.remove(0);
                 }
-                self.lines.push((a.clone(), id.clone(), text.clone()));
-                Some(Ask::Chat { a, id, text })
+                self.chats.push((a.clone(), id.clone(), text.clone()));
+                Some(Request::Chat { a, id, text })
             }
-            Ask::Reconnect => None,
+            Request::Reconnect => None,
         }
     }
 
-    /// Takes a message; false: the connection is dead.
-    async fn hear(&mut self, frame: ServerFrame, at: Instant, link: &mut Link) -> bool {
+    /// Handles a server message. Returns false if the connection is dead.
+    async fn on_frame(&mut self, frame: ServerFrame, at: Instant, link: &mut Link) -> bool {
         match frame {
             ServerFrame::Hello {
                 node,
@@ -492,12 +496,15 @@ impl Task {
             } => {
                 let first = self.shared.lock().node.replace(node) != Some(node);
                 if first {
-                    self.tell(Notice::Opened { node, region, at }).await;
+                    self.notify(Notice::Opened { node, region, at }).await;
                 }
             }
             ServerFrame::Pong { c, s } => {
                 if let Some((_, sent)) = self.pinged.filter(|(n, _)| *n == c) {
-                    self.shared.lock().edge.pong(ms(self.born, sent), s, ms(self.born, at));
+                    self.shared
+                        .lock()
+                        .edge
+                        .pong(ms(self.origin, sent), s, ms(self.origin, at));
                 }
             }
             ServerFrame::Verdict {
@@ -505,7 +512,7 @@ impl Task {
                 id,
                 verdict,
                 problem,
-            } => self.judge(a, id, verdict, problem),
+            } => self.on_verdict(a, id, verdict, problem),
             ServerFrame::Problem { problem, a, id } => self.problem(problem, a, id).await,
             ServerFrame::Event { a, event } => return self.event(a, event, at, link).await,
             ServerFrame::Snap {
@@ -516,8 +523,8 @@ impl Task {
                 recent,
             } => {
                 let position = Position { epoch, offset };
-                self.seen(&a, position);
-                self.tell(Notice::Snap {
+                self.set_position(&a, position);
+                self.notify(Notice::Snap {
                     a,
                     position,
                     auction,
@@ -528,28 +535,28 @@ impl Task {
             }
             ServerFrame::Resumed { a, epoch, offset } => {
                 let position = Position { epoch, offset };
-                self.seen(&a, position);
-                self.tell(Notice::Resumed { a, position, at }).await;
+                self.set_position(&a, position);
+                self.notify(Notice::Resumed { a, position, at }).await;
             }
-            other => self.pass_on(other, at).await,
+            other => self.forward(other, at).await,
         }
         true
     }
 
-    /// What moves no position: clocks, chat, counts, definitions.
-    async fn pass_on(&mut self, frame: ServerFrame, at: Instant) {
+    /// Forwards the messages that do not move the feed position.
+    async fn forward(&mut self, frame: ServerFrame, at: Instant) {
         match frame {
-            ServerFrame::Changed { a, auction } => self.tell(Notice::Changed { a, auction }).await,
+            ServerFrame::Changed { a, auction } => self.notify(Notice::Changed { a, auction }).await,
             ServerFrame::State {
                 a, price, least, seq, ..
             } => {
-                self.tell(Notice::State { a, price, least, seq }).await;
+                self.notify(Notice::State { a, price, least, seq }).await;
             }
             ServerFrame::Chat { a, chat } => {
-                self.lines.retain(|(auction, id, _)| (auction, id) != (&a, &chat.id));
-                self.tell(Notice::Chat { a, line: chat, at }).await;
+                self.chats.retain(|(auction, id, _)| (auction, id) != (&a, &chat.id));
+                self.notify(Notice::Chat { a, line: chat, at }).await;
             }
-            ServerFrame::Counts { a, viewers } => self.tell(Notice::Counts { a, viewers }).await,
+            ServerFrame::Counts { a, viewers } => self.notify(Notice::Counts { a, viewers }).await,
             ServerFrame::Clock {
                 a,
                 now,
@@ -565,70 +572,69 @@ impl Task {
                     err_ms,
                     held,
                 };
-                // A reading that is held may be as old as the edge's last word with a leader.
+                // A stalled reading may date from the edge's last contact with a leader.
                 if let Some(room) = self.rooms.get_mut(&a).filter(|_| !held) {
-                    room.told = Some((now, at));
+                    room.clock_reading = Some((now, at));
                 }
                 self.shared.lock().countdowns.insert(a.clone(), countdown);
-                self.tell(Notice::Clock { a, countdown, at }).await;
+                self.notify(Notice::Clock { a, countdown, at }).await;
             }
             _ => {}
         }
     }
 
-    fn seen(&mut self, a: &str, position: Position) {
+    fn set_position(&mut self, a: &str, position: Position) {
         if let Some(room) = self.rooms.get_mut(a) {
             (room.position, room.resuming) = (Some(position), false);
         }
     }
 
-    /// A verdict ends a bid; an open problem means: again, under the same id, after a moment.
-    fn judge(&mut self, a: String, id: String, verdict: Option<Verdict>, problem: Option<Problem>) {
+    /// Completes a bid on a verdict or a final error, and schedules a retry on a retryable one.
+    fn on_verdict(&mut self, a: String, id: String, verdict: Option<Verdict>, problem: Option<Problem>) {
         let key = (a, id);
         match (verdict, problem) {
-            (Some(verdict), _) => self.answer(&key, Ok(verdict)),
-            (None, Some(problem)) if problem.is_open() => self.put_off(&key, problem.retry_after_ms),
+            (Some(verdict), _) => self.complete_bid(&key, Ok(verdict)),
+            (None, Some(problem)) if problem.is_open() => self.schedule_retry(&key, problem.retry_after_ms),
             (None, Some(mut problem)) => match problem.verdict.take() {
-                Some(verdict) => self.answer(&key, Ok(verdict)),
-                None => self.answer(&key, Err(BidError::Refused(Box::new(problem)))),
+                Some(verdict) => self.complete_bid(&key, Ok(verdict)),
+                None => self.complete_bid(&key, Err(BidError::Refused(Box::new(problem)))),
             },
             (None, None) => {}
         }
     }
 
-    /// Sends a bid again later: when the edge said, or after a moment; each time twice as long as it had to wait before, and
-    /// never all at once.
-    fn put_off(&mut self, key: &(String, String), asked_ms: Option<u64>) {
-        let Some(waiting) = self.bids.get_mut(key) else { return };
-        let least = asked_ms.unwrap_or(40).clamp(1, PUT_OFF_MS_MAX);
-        // What the edge says knows how large the crowd is; how often *this* bid came in vain, only we know.
-        let top = (least << waiting.put_off.min(PUT_OFF_MAX)).clamp(least, PUT_OFF_MS_MAX);
-        waiting.put_off += 1;
+    /// Schedules a bid's retry with jittered exponential backoff, starting from the edge's `retry_after_ms`.
+    fn schedule_retry(&mut self, key: &(String, String), retry_after_ms: Option<u64>) {
+        let Some(pending) = self.bids.get_mut(key) else { return };
+        let min_ms = retry_after_ms.unwrap_or(40).clamp(1, RETRY_DELAY_MAX_MS);
+        // The edge's hint reflects its load. The doubling adds how often this bid has failed.
+        let top = (min_ms << pending.retries.min(RETRY_DOUBLINGS_MAX)).clamp(min_ms, RETRY_DELAY_MAX_MS);
+        pending.retries += 1;
         let pause = self
-            .dice
-            .between(least, (least + top).min(PUT_OFF_MS_MAX).max(least + 1));
-        waiting.send_at = Instant::now() + Duration::from_millis(pause);
-        self.due = self.due.min(waiting.send_at);
+            .rng
+            .between(min_ms, (min_ms + top).min(RETRY_DELAY_MAX_MS).max(min_ms + 1));
+        pending.send_at = Instant::now() + Duration::from_millis(pause);
+        self.due = self.due.min(pending.send_at);
     }
 
     async fn problem(&mut self, problem: Problem, a: Option<String>, id: Option<String>) {
         if let (Some(a), Some(id)) = (&a, &id) {
             if self.bids.contains_key(&(a.clone(), id.clone())) {
-                return self.judge(a.clone(), id.clone(), None, Some(problem));
+                return self.on_verdict(a.clone(), id.clone(), None, Some(problem));
             }
             if !problem.is_open() {
-                self.lines.retain(|(auction, line, _)| (auction, line) != (a, id));
+                self.chats.retain(|(auction, line, _)| (auction, line) != (a, id));
             }
         }
-        // The room that was asked for can't be had now: the connection goes on, so nothing else would ask again.
+        // A join failed with a retryable error. The connection stays up, so nothing else would retry it.
         let refused = a.as_ref().filter(|_| id.is_none() && problem.is_open());
         if let Some(room) = refused.and_then(|a| self.rooms.get_mut(a)) {
-            let pause = self.dice.between(JOIN_AGAIN_MS.start, JOIN_AGAIN_MS.end);
+            let pause = self.rng.between(JOIN_RETRY_MS.start, JOIN_RETRY_MS.end);
             let at = Instant::now() + Duration::from_millis(pause);
             room.join_at = Some(at);
             self.due = self.due.min(at);
         }
-        self.tell(Notice::Problem {
+        self.notify(Notice::Problem {
             problem: Box::new(problem),
             a,
             id,
@@ -636,21 +642,21 @@ impl Task {
         .await;
     }
 
-    /// An event: passed on as it came. In order, it moves the position; after a gap, the position stays and a resume is
-    /// sent, so that nothing between is lost.
+    /// Forwards an event. If it is in order, advances the position. After a gap, keeps the position and resumes from
+    /// it.
     async fn event(&mut self, a: String, event: Box<Event>, at: Instant, link: &mut Link) -> bool {
         let room = self.rooms.get(&a).copied().unwrap_or_default();
         let seq = event.seq;
         let gap = room.position.filter(|p| seq > p.offset + 1);
         if room.position.is_none_or(|p| seq == p.offset + 1) {
             let epoch = room.position.map_or(0, |p| p.epoch);
-            self.seen(&a, Position { epoch, offset: seq });
+            self.set_position(&a, Position { epoch, offset: seq });
             let counting = !matches!(event.ty.as_str(), "pause" | "close");
             if let Some(countdown) = self.shared.lock().countdowns.get_mut(&a) {
                 countdown.ends_at = counting.then_some(event.ends_at);
             }
         }
-        self.tell(Notice::Event {
+        self.notify(Notice::Event {
             a: a.clone(),
             event,
             at,
@@ -662,7 +668,7 @@ impl Task {
         if let Some(room) = self.rooms.get_mut(&a) {
             room.resuming = true;
         }
-        self.tell(Notice::Gap {
+        self.notify(Notice::Gap {
             a: a.clone(),
             have: from.offset,
             got: seq,
@@ -671,8 +677,8 @@ impl Task {
         self.send_join(&a, Some(from), link).await
     }
 
-    /// Tells the caller; waits if the caller is slow; says nothing if nobody listens.
-    async fn tell(&self, notice: Notice) {
+    /// Sends a notice, waiting if the channel is full. Does nothing if the receiver was dropped.
+    async fn notify(&self, notice: Notice) {
         let _ = self.notices.send(notice).await;
     }
 }
@@ -682,12 +688,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_lived_is_no_failure_and_who_is_thrown_out_at_once_is() {
+    fn only_a_stable_connection_resets_the_backoff() {
         for (name, failures, lived, waited, after) in [
-            ("the first, thrown out at once", 0, 3, 0, 1),
+            ("first connection, closed immediately", 0, 3, 0, 1),
             ("again", 3, 499, 100, 4),
-            ("it lived", 3, 500, 100, 0),
-            ("it lived, but not long beside its wait", 6, 3_900, 1_000, 7),
+            ("stable", 3, 500, 100, 0),
+            ("short relative to the delay", 6, 3_900, 1_000, 7),
             ("long", 6, 4_000, 1_000, 0),
         ] {
             let ms = Duration::from_millis;

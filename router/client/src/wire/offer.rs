@@ -1,47 +1,47 @@
-//! An auction as its seller posts it.
+//! The request body that creates or edits an auction.
 
 use super::{Rush, SoftClose};
 use serde::{Deserialize, Serialize};
 
-/// What a seller posts.
+/// An auction's definition, as submitted by its seller.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct NewAuction {
-    /// Chosen by the seller; the edge makes one if absent.
+    /// Auction id. The edge generates one if it is absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// One line.
+    /// Single-line title.
     pub title: String,
-    /// Free text.
+    /// Free-text description.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
-    /// ISO 4217.
+    /// ISO 4217 currency code.
     pub currency: String,
-    /// Least first bid.
+    /// Minimum first bid.
     pub start_price: u64,
-    /// `[from price, increment]` rows.
+    /// Bid increment table, as `[from price, increment]` rows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub increments: Option<Vec<[u64; 2]>>,
-    /// Hidden until met.
+    /// Reserve price, hidden until it is met.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reserve: Option<u64>,
-    /// Bidding time at the start.
+    /// Initial length of the countdown.
     pub duration_ms: u64,
-    /// Cut by bids.
+    /// The rush rule, if enabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rush: Option<Rush>,
-    /// Extension by late bids.
+    /// The soft close rule, if enabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub soft_close: Option<SoftClose>,
-    /// Guests may bid.
+    /// Whether guests may bid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub guests: Option<bool>,
-    /// The clock pauses while the stream is gone.
+    /// Whether the countdown pauses while the live stream is down.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pause_without_stream: Option<bool>,
-    /// Sold at once to whoever names as much.
+    /// Buy-now price: a bid of this amount wins immediately.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub buy_now: Option<u64>,
-    /// Only whom the seller has let in may bid.
+    /// Whether bidders need the seller's approval.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub approval: Option<bool>,
 }
