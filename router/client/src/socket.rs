@@ -275,7 +275,7 @@ struct Shared {
 pub struct Socket {
     requests: mpsc::Sender<Request>,
     shared: Arc<Mutex<Shared>>,
-    origin: Instant,
+    t0: Instant,
 }
 
 impl Socket {
@@ -284,16 +284,9 @@ impl Socket {
     pub fn open(options: SocketOptions) -> (Socket, Notices) {
         let (requests, inbox) = mpsc::channel(options.asks_max.max(1));
         let (notices, receiver) = mpsc::channel(options.notices_max.max(1));
-        let (shared, origin) = (Arc::new(Mutex::new(Shared::default())), Instant::now());
-        tokio::spawn(task::Task::new(options, inbox, notices, shared.clone(), origin).run());
-        (
-            Socket {
-                requests,
-                shared,
-                origin,
-            },
-            receiver,
-        )
+        let (shared, t0) = (Arc::new(Mutex::new(Shared::default())), Instant::now());
+        tokio::spawn(task::Task::new(options, inbox, notices, shared.clone(), t0).run());
+        (Socket { requests, shared, t0 }, receiver)
     }
 
     /// Subscribes to an auction. The subscription survives reconnects.
@@ -377,7 +370,7 @@ impl Socket {
     /// Local time in ms on this socket's scale, which is the `t` for [`Countdown::shown`].
     #[must_use]
     pub fn time(&self) -> f64 {
-        ms(self.origin, Instant::now())
+        ms(self.t0, Instant::now())
     }
 
     /// Whether the socket has given up.

@@ -5,7 +5,7 @@
 
 use crate::{
     Failed, Store,
-    sandbox::{self, ResourceLimits},
+    sandbox::{self, Limits},
 };
 use image::DynamicImage;
 use tokio::sync::Semaphore;
@@ -14,7 +14,7 @@ use tokio::sync::Semaphore;
 static QUEUE_MIB: Semaphore = Semaphore::const_new(128);
 /// One image is encoded at a time.
 static ENCODE_SLOT: Semaphore = Semaphore::const_new(1);
-const LIMITS: ResourceLimits = ResourceLimits::with_cpu_s(60);
+const LIMITS: Limits = Limits::with_cpu_s(60);
 /// Constant rate factor that matches the WebP quality in `resize`. Lower is better and larger.
 const CRF: &str = "23";
 

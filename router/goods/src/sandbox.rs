@@ -49,7 +49,7 @@ const READ_ONLY_MOUNTS: [&str; 6] = [
 
 /// Resource limits of a sandboxed process, shared by all its threads.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ResourceLimits {
+pub(crate) struct Limits {
     /// CPU time.
     pub(crate) cpu_s: u64,
     /// Wall-clock time.
@@ -62,9 +62,9 @@ pub(crate) struct ResourceLimits {
     pub(crate) disk_bytes: u64,
 }
 
-impl ResourceLimits {
-    pub(crate) const fn with_cpu_s(cpu_s: u64) -> ResourceLimits {
-        ResourceLimits {
+impl Limits {
+    pub(crate) const fn with_cpu_s(cpu_s: u64) -> Limits {
+        Limits {
             cpu_s,
             timeout: Duration::from_secs(2 * cpu_s),
             idle_timeout: Duration::from_secs(300),
@@ -75,7 +75,7 @@ impl ResourceLimits {
 }
 
 /// Builds the command that runs `program` in the sandbox, with `dir` mounted at `/work`.
-fn sandbox_command(dir: &Path, limits: ResourceLimits, program: &str, args: &[String]) -> io::Result<Command> {
+fn sandbox_command(dir: &Path, limits: Limits, program: &str, args: &[String]) -> io::Result<Command> {
     // Stdin is the only descriptor that can be reliably passed to the child. The shell moves it to fd 3, where `bwrap`
     // reads the seccomp filter, and gives the program /dev/null instead.
     let (filter, mut writer) = io::pipe()?;
@@ -214,7 +214,7 @@ fn classify_failure(program: &str, status: ExitStatus, stderr: String) -> Failed
 /// each line of stdout.
 pub(crate) async fn run(
     dir: &Path,
-    limits: ResourceLimits,
+    limits: Limits,
     program: &str,
     args: &[String],
     on_line: impl FnMut(&str),
@@ -275,7 +275,7 @@ pub(crate) async fn ready() -> Result<(), String> {
     if READY.load(Ordering::Relaxed) {
         return Ok(());
     }
-    let limits = ResourceLimits::with_cpu_s(10);
+    let limits = Limits::with_cpu_s(10);
     let probe = async {
         let dir = tempfile::tempdir()?;
         let version = ["-version".to_owned()];

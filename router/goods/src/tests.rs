@@ -312,7 +312,7 @@ except OSError: print(*sorted(os.listdir('/work')))
     std::fs::write(work_dir.path().join("in"), "a film").unwrap();
     let result = sandbox::run(
         work_dir.path(),
-        sandbox::ResourceLimits::with_cpu_s(20),
+        sandbox::Limits::with_cpu_s(20),
         "python3",
         &["-c".into(), script],
         |line| {

@@ -4,7 +4,7 @@ mod hls_output;
 
 use crate::{
     Failed, Renditions, Store, resize,
-    sandbox::{self, ResourceLimits, read_output},
+    sandbox::{self, Limits, read_output},
     sniff,
 };
 use serde::Deserialize;
@@ -29,7 +29,7 @@ const THREADS: &str = "4";
 /// The bitrate ladder: height and video bitrate in kbit/s.
 const LADDER: [(u32, u32); 3] = [(1_080, 4_500), (720, 2_500), (360, 800)];
 /// Resource limits for `ffprobe`, and the most output kept from it.
-const PROBE_LIMITS: ResourceLimits = ResourceLimits::with_cpu_s(20);
+const PROBE_LIMITS: Limits = Limits::with_cpu_s(20);
 const PROBE_OUTPUT_MAX: usize = 64 << 10;
 /// CPU seconds allowed per second of video. A 2160p60 input measured 8.
 const CPU_S_PER_VIDEO_S: f64 = 20.0;
@@ -191,27 +191,19 @@ pub(crate) async fn to_hls(
     // Tags are not requested, because there can be any number of them.
     let entries = "stream=codec_type,width,height:format=duration";
     let probe_args = ["-v", "error", "-of", "json", "-show_entries", entries].map(str::to_owned);
-    sandbox::run(
-        dir,
-        PROBE_LIMITS,
-        "ffprobe",
-        &[
-            probe_args.to_vec(),
-            input_args(demuxer, &format!("{CODECS},{ATTACHMENT_CODECS}")),
-        ]
-        .concat(),
-        |line| {
-            if probe_json.len() < PROBE_OUTPUT_MAX {
-                probe_json += line;
-            }
-        },
-    )
+    let input = input_args(demuxer, &format!("{CODECS},{ATTACHMENT_CODECS}"));
+    let probe_args = [probe_args.to_vec(), input].concat();
+    sandbox::run(dir, PROBE_LIMITS, "ffprobe", &probe_args, |line| {
+        if probe_json.len() < PROBE_OUTPUT_MAX {
+            probe_json += line;
+        }
+    })
     .await?;
     let info = parse_probe(&probe_json)?;
     tokio::fs::create_dir(dir.join("out"))
         .await
         .map_err(Failed::transient)?;
-    let limits = ResourceLimits::with_cpu_s(60 + (CPU_S_PER_VIDEO_S * info.seconds) as u64);
+    let limits = Limits::with_cpu_s(60 + (CPU_S_PER_VIDEO_S * info.seconds) as u64);
     let on_line = |line: &str| {
         let time = line.strip_prefix("out_time_us=").and_then(|us| us.parse::<f64>().ok());
         if let Some(us) = time {
@@ -232,7 +224,7 @@ pub(crate) async fn to_hls(
     let idle_timeout = limits.timeout;
     sandbox::run(
         dir,
-        ResourceLimits { idle_timeout, ..limits },
+        Limits { idle_timeout, ..limits },
         "ffmpeg",
         &poster_args.concat(),
         |_| {},

@@ -37,7 +37,7 @@ const STABLE_FACTOR: u32 = 4;
 /// It must also have lasted this long, since an immediate close means that the edge rejected it.
 const STABLE_MIN: Duration = Duration::from_millis(500);
 
-/// The count of consecutive failures after a connection ends. The lifetime is compared with the preceding delay, so
+/// Consecutive failures after a connection ends. Its lifetime is compared with the preceding delay, so
 /// that nodes failing in quick succession do not make a client wait seconds before it tries a healthy one.
 fn failures_after(failures: u32, lived: Duration, waited: Duration) -> u32 {
     if lived >= (waited * STABLE_FACTOR).max(STABLE_MIN) {
@@ -65,7 +65,7 @@ pub(super) struct Task {
     inbox: mpsc::Receiver<Request>,
     notices: mpsc::Sender<Notice>,
     shared: Arc<Mutex<Shared>>,
-    origin: Instant,
+    t0: Instant,
     rng: Dice,
     rooms: BTreeMap<String, Room>,
     bids: BTreeMap<(String, String), PendingBid>,
@@ -86,7 +86,7 @@ impl Task {
         inbox: mpsc::Receiver<Request>,
         notices: mpsc::Sender<Notice>,
         shared: Arc<Mutex<Shared>>,
-        origin: Instant,
+        t0: Instant,
     ) -> Task {
         let rng = Dice::new(options.seed);
         let (rooms, bids) = (BTreeMap::new(), BTreeMap::new());
@@ -95,12 +95,12 @@ impl Task {
             inbox,
             notices,
             shared,
-            origin,
+            t0,
             rng,
             rooms,
             bids,
             given_up: VecDeque::new(),
-            due: origin,
+            due: t0,
             chats: Vec::new(),
             pings: 0,
             pinged: None,
@@ -279,8 +279,7 @@ impl Task {
         (!link.flush().await).then_some(Disconnect::Lost(None))
     }
 
-    /// Authenticates, resumes every subscription, re-sends unacknowledged chat messages and marks all pending bids as
-    /// due.
+    /// Authenticates, resumes every subscription, re-sends unacknowledged chat and marks all pending bids as due.
     async fn restore_session(&mut self, link: &mut Link) -> bool {
         if let Some(token) = &self.options.token
             && !link.send(&ClientFrame::Hello { token }).await
@@ -501,10 +500,7 @@ impl Task {
             }
             ServerFrame::Pong { c, s } => {
                 if let Some((_, sent)) = self.pinged.filter(|(n, _)| *n == c) {
-                    self.shared
-                        .lock()
-                        .edge
-                        .pong(ms(self.origin, sent), s, ms(self.origin, at));
+                    self.shared.lock().edge.pong(ms(self.t0, sent), s, ms(self.t0, at));
                 }
             }
             ServerFrame::Verdict {

@@ -18,12 +18,7 @@ use std::{
 };
 
 /// Runs a program in the sandbox. Returns its result and its stdout lines.
-async fn run_sandboxed(
-    dir: &Path,
-    limits: ResourceLimits,
-    program: &str,
-    args: &[&str],
-) -> (Result<(), Failed>, Vec<String>) {
+async fn run_sandboxed(dir: &Path, limits: Limits, program: &str, args: &[&str]) -> (Result<(), Failed>, Vec<String>) {
     let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
     let mut lines = Vec::new();
     let on_line = |line: &str| lines.push(line.to_owned());
@@ -78,7 +73,7 @@ while True: print('so far so good', flush=True); time.sleep(0.01)
 
 #[tokio::test]
 async fn each_limit_is_enforced_and_classified() {
-    let generous = ResourceLimits::with_cpu_s(60);
+    let ample = Limits::with_cpu_s(60);
     let (too_large, damaged) = (Failed::permanent("too_large"), Failed::permanent("damaged"));
     let transient = Failed {
         why: "trouble".into(),
@@ -93,38 +88,32 @@ async fn each_limit_is_enforced_and_classified() {
     for (what, limits, program, args, expected) in [
         (
             "memory",
-            ResourceLimits { memory, ..generous },
+            Limits { memory, ..ample },
             "python3",
             vec!["-c", EXHAUST_MEMORY],
             &too_large,
         ),
-        (
-            "CPU time",
-            ResourceLimits { cpu_s: 1, ..generous },
-            "ffmpeg",
-            burn_cpu,
-            &too_large,
-        ),
-        ("each file", generous, "ffmpeg", file, &too_large),
+        ("CPU time", Limits { cpu_s: 1, ..ample }, "ffmpeg", burn_cpu, &too_large),
+        ("each file", ample, "ffmpeg", file, &too_large),
         (
             "all files",
-            ResourceLimits { disk_bytes, ..generous },
+            Limits { disk_bytes, ..ample },
             "python3",
             vec!["-c", FILL_DISK],
             &too_large,
         ),
         (
             "directory entries",
-            ResourceLimits { disk_bytes, ..generous },
+            Limits { disk_bytes, ..ample },
             "python3",
             vec!["-c", CREATE_EMPTY_FILES],
             &too_large,
         ),
         (
             "idle timeout",
-            ResourceLimits {
+            Limits {
                 idle_timeout: second,
-                ..generous
+                ..ample
             },
             "sleep",
             vec!["60"],
@@ -133,9 +122,9 @@ async fn each_limit_is_enforced_and_classified() {
         // A wall-clock timeout is the machine's fault, so it is transient.
         (
             "wall-clock time",
-            ResourceLimits {
+            Limits {
                 timeout: second,
-                ..generous
+                ..ample
             },
             "python3",
             vec!["-c", PRINT_FOREVER],
@@ -146,11 +135,8 @@ async fn each_limit_is_enforced_and_classified() {
         let (result, lines) = run_sandboxed(dir.path(), limits, program, &args).await;
         assert_eq!(result.as_ref(), Err(expected), "{what}");
         if what == "memory" {
-            let mapped_mb: u64 = lines[0].parse().unwrap();
-            assert!(
-                (256..memory >> 20).contains(&mapped_mb),
-                "{mapped_mb} MB by four threads"
-            );
+            let mb: u64 = lines[0].parse().unwrap();
+            assert!((256..memory >> 20).contains(&mb), "{mb} MB by four threads");
         }
     }
 }
@@ -198,13 +184,7 @@ async fn seccomp_blocks_every_escape() {
     let escapes = "fork spawn memfd shm sem nameless reserved deleted renamed linked folder locked tcp unix";
     assert_eq!(all, escapes);
     let dir = tempfile::tempdir().unwrap();
-    let result = run_sandboxed(
-        dir.path(),
-        ResourceLimits::with_cpu_s(20),
-        "python3",
-        &["-c", TRY_ESCAPES],
-    )
-    .await;
+    let result = run_sandboxed(dir.path(), Limits::with_cpu_s(20), "python3", &["-c", TRY_ESCAPES]).await;
     assert_eq!(result, (Ok(()), Vec::new()));
 }
 
@@ -277,7 +257,7 @@ async fn no_packet_leaves_the_sandbox() {
             counter.take_count() > 0,
             "{what} must reach the listener outside the sandbox"
         );
-        let (result, _) = run_sandboxed(dir.path(), ResourceLimits::with_cpu_s(20), program, &args).await;
+        let (result, _) = run_sandboxed(dir.path(), Limits::with_cpu_s(20), program, &args).await;
         assert_eq!(
             (result, counter.take_count()),
             (Err(Failed::permanent("damaged")), 0),
@@ -291,7 +271,7 @@ for line in open('/proc/net/dev').readlines()[2:]:
     print(name, came, went)
 ";
     let dir = tempfile::tempdir().unwrap();
-    let interfaces = run_sandboxed(dir.path(), ResourceLimits::with_cpu_s(20), "python3", &["-c", counts]).await;
+    let interfaces = run_sandboxed(dir.path(), Limits::with_cpu_s(20), "python3", &["-c", counts]).await;
     assert_eq!(interfaces, (Ok(()), vec!["lo: 0 0".into()]));
 }
 
@@ -300,7 +280,7 @@ async fn long_output_lines_are_split() {
     let dir = tempfile::tempdir().unwrap();
     let (result, lines) = run_sandboxed(
         dir.path(),
-        ResourceLimits::with_cpu_s(20),
+        Limits::with_cpu_s(20),
         "python3",
         &["-c", "print('x' * 1_000_000)"],
     )

@@ -100,14 +100,10 @@ fn image_cases() -> Vec<Case> {
     let comment = [&b"\xff\xfe\0\x29"[..], PAGE].concat();
     let larger = b"VP8 \x0a\0\0\0\x10\0\0\x9d\x01\x2a\xff\x3f\xff\x3f";
     let endless = [&plain[12..], b"EXIF\xf0\xff\xff\xff"].concat();
-    let accepted = |w, h| Expected::Ok((w, h, None));
+    let ok = |w, h| Expected::Ok((w, h, None));
     let table: [Case; 28] = [
         ("30000 by 30000 pixels", png_bomb(30_000, 30_000, RGB), Err("too_large")),
-        (
-            "one row of a billion pixels",
-            png_bomb(1 << 30, 1, RGB),
-            Err("too_large"),
-        ),
+        ("a billion pixels wide", png_bomb(1 << 30, 1, RGB), Err("too_large")),
         ("no pixels", png_bomb(0, 5, RGB), Err("damaged")),
         ("too many in a square", png_bomb(16_000, 16_000, RGB), Err("too_large")),
         (
@@ -141,33 +137,25 @@ fn image_cases() -> Vec<Case> {
             b"GIF89a<script>steal()</script>".into(),
             Err("too_large"),
         ),
-        ("a GIF that is a script", SCRIPT.into(), accepted(1_920, 1)),
+        ("a GIF that is a script", SCRIPT.into(), ok(1_920, 1)),
         (
             "a photo that is an HTML page",
             [&jpeg[..2], &comment, &jpeg[2..]].concat(),
-            accepted(64, 64),
+            ok(64, 64),
         ),
-        (
-            "a photo that is a ZIP archive",
-            [&png[..], ZIP].concat(),
-            accepted(64, 64),
-        ),
-        ("a photo that is a PDF", [&plain[..], PDF].concat(), accepted(64, 64)),
+        ("a photo that is a ZIP", [&png[..], ZIP].concat(), ok(64, 64)),
+        ("a photo that is a PDF", [&plain[..], PDF].concat(), ok(64, 64)),
         (
             "a photo with an SVG in it",
             png_with_chunk(b"iTXt", &[&b"a\0\0\0\0\0"[..], SVG].concat()),
-            accepted(64, 64),
+            ok(64, 64),
         ),
         (
             "a colour profile of 64 MB in some KB",
             png_with_chunk(b"iCCP", &[&b"a\0\0"[..], &zlib_bomb()].concat()),
-            accepted(64, 64),
+            ok(64, 64),
         ),
-        (
-            "a very narrow image",
-            photo(16, 16_383, ImageFormat::Png),
-            accepted(16, 16_383),
-        ),
+        ("a narrow image", photo(16, 16_383, ImageFormat::Png), ok(16, 16_383)),
     ];
     table.into()
 }
@@ -297,7 +285,7 @@ fn video_cases() -> Vec<Case> {
     let sample = [b"moov", b"trak", b"mdia", b"minf", b"stbl", b"stsd"];
     let wide = |stsd: &[u8]| [&stsd[..40], &30_000_u16.to_be_bytes().repeat(2), &stsd[44..]].concat();
     let page = [&b"\0\0\0\x2ffree"[..], PAGE].concat();
-    let accepted = |ms| Expected::Ok((64, 48, Some(ms)));
+    let ok = |ms| Expected::Ok((64, 48, Some(ms)));
     let table: [Case; 11] = [
         ("half a video", mp4[..mp4.len() / 2].to_vec(), Err("damaged")),
         (
@@ -316,37 +304,21 @@ fn video_cases() -> Vec<Case> {
             Err("too_long"),
         ),
         // Like a browser recording.
-        (
-            "no declared duration",
-            with_duration(&mkv, f64::INFINITY),
-            accepted(600_000),
-        ),
+        ("no declared duration", with_duration(&mkv, f64::INFINITY), ok(600_000)),
         ("a negative duration", with_duration(&mkv, -5e3), Err("damaged")),
-        (
-            "15 minutes declared as 2 s",
-            with_duration(&mkv, 2e3),
-            accepted(600_000),
-        ),
+        ("15 minutes declared as 2 s", with_duration(&mkv, 2e3), ok(600_000)),
         (
             "a declared width of 30000",
             replace_box(&mp4, &sample, &wide),
-            accepted(2_000),
+            ok(2_000),
         ),
-        (
-            "an edit list of 100 entries",
-            with_edit_list(&mp4, 100),
-            accepted(200_000),
-        ),
+        ("an edit list of 100 entries", with_edit_list(&mp4, 100), ok(200_000)),
         (
             "1000 frames a second",
             encode_video("testsrc=s=64x48:r=1000:d=2", "mp4"),
-            accepted(2_000),
+            ok(2_000),
         ),
-        (
-            "a video that is an HTML page",
-            [&mp4[..], &page].concat(),
-            accepted(2_000),
-        ),
+        ("a video that is an HTML page", [&mp4[..], &page].concat(), ok(2_000)),
     ];
     table.into()
 }
@@ -417,9 +389,9 @@ async fn a_huge_edit_list_hits_the_cpu_limit() {
     let video = with_edit_list(&encode_video("testsrc=s=64x48:r=10:d=2", "mp4"), 300_000);
     std::fs::write(dir.path().join("in"), video).unwrap();
     let read = ["-nostdin", "-v", "error", "-f", "mov", "-i", "in", "-f", "null", "-"].map(str::to_owned);
-    let limits = sandbox::ResourceLimits {
+    let limits = sandbox::Limits {
         cpu_s: 1,
-        ..sandbox::ResourceLimits::with_cpu_s(60)
+        ..sandbox::Limits::with_cpu_s(60)
     };
     let result = sandbox::run(dir.path(), limits, "ffmpeg", &read, |_| {}).await;
     assert_eq!(result, Err(Failed::permanent("too_large")));

@@ -15,14 +15,14 @@ use alloc::vec::Vec;
 /// Most packets accepted in one feedback message: over a second of the highest-bitrate stream.
 const PACKETS_MAX: usize = 4_096;
 /// Period after which the reference time wraps.
-pub const CYCLE: i64 = (1 << 24) * 64_000;
+pub const REFERENCE_PERIOD_US: i64 = (1 << 24) * 64_000;
 
 /// Arrival times of consecutive packets, as reported by the receiver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Feedback {
     /// Transport-wide sequence number of the first packet.
     pub first: u16,
-    /// Arrival time of each packet (µs on the receiver's clock, modulo [`CYCLE`]), or `None` if not received.
+    /// Arrival time of each packet (µs on the receiver's clock, modulo [`REFERENCE_PERIOD_US`]), or `None` if not received.
     pub arrivals: Vec<Option<i64>>,
 }
 

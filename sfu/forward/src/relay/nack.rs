@@ -30,7 +30,7 @@ impl Timing {
 }
 
 /// Most missing packets tracked at once. A larger gap is treated as a restart, and its packets count as lost.
-pub const HOLES_MAX: u64 = 512;
+pub const MISSING_MAX: u64 = 512;
 
 #[derive(Clone, Debug)]
 struct MissingPacket {
@@ -85,7 +85,7 @@ impl Gaps {
             return;
         }
         let gap = sequence - newest - 1;
-        if gap + self.missing.len() as u64 > HOLES_MAX {
+        if gap + self.missing.len() as u64 > MISSING_MAX {
             self.lost += gap + self.missing.len() as u64;
             self.missing.clear();
         } else {
@@ -200,8 +200,8 @@ mod tests {
     fn a_large_gap_is_a_restart() {
         let mut generator = Gaps::new(Timing::TRUNK);
         generator.packet(10, 0);
-        generator.packet(10 + HOLES_MAX + 2, 0);
-        assert_eq!((generator.deadline(), generator.lost()), (None, HOLES_MAX + 1));
+        generator.packet(10 + MISSING_MAX + 2, 0);
+        assert_eq!((generator.deadline(), generator.lost()), (None, MISSING_MAX + 1));
     }
 
     proptest! {
