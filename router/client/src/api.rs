@@ -14,7 +14,7 @@ mod session;
 
 use crate::{
     bidders::{Bidders, Standing},
-    rng::Dice,
+    dice::Dice,
     wire::{Auction, ChatLine, Cluster, Event, NewAuction, Page, Problem, User, Verdict},
 };
 pub use house::{ChatOrder, House, Silenced};

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     clock::Countdown,
-    rng::Dice,
+    dice::Dice,
     wire::{ClientFrame, Event, Problem, ServerFrame, Verdict},
 };
 use parking_lot::Mutex;

@@ -91,7 +91,7 @@ impl Gaps {
         } else {
             for skipped in newest + 1..sequence {
                 self.missing.insert(
-                    packet,
+                    skipped,
                     MissingPacket {
                         detected_at: now,
                         next_nack_at: now + self.timing.reorder_ms,
