@@ -7,16 +7,16 @@
 //! changes any more is kept for a while (`shelf`), and only what is new is asked for, of lists that have changed (`news`).
 
 mod address;
-mod news;
+mod invalidation;
 pub(crate) mod schema;
-mod shelf;
-mod spans;
+mod read_cache;
+mod buckets;
 
 use crate::{Card, Entry, Failed, Note, Offset, Place, Store, Write, failed};
 use address::{Where, parse};
 use async_trait::async_trait;
 use futures_util::{StreamExt, TryStreamExt, future::try_join_all, stream};
-use news::{News, Version};
+use invalidation::{News, Version};
 use parking_lot::Mutex;
 use rustls::ClientConfig;
 use scylla::{
@@ -29,8 +29,8 @@ use scylla::{
         prepared::PreparedStatement,
     },
 };
-use shelf::{Head, ROWS_MAX, Shelf};
-use spans::{MARKED_MS, Spans, age, at_ms, part, parts, span, wall_ms};
+use read_cache::{Head, ROWS_MAX, Shelf};
+use buckets::{MARKED_MS, Spans, age, at_ms, part, parts, span, wall_ms};
 use std::{
     ops::RangeBounds,
     sync::Arc,
@@ -301,7 +301,7 @@ impl Ready {
             let ready = self.clone();
             tokio::spawn(async move {
                 let found = ready.ask(&ready.all_news, ()).await.ok();
-                let rows = found.and_then(|found| found.rows::<news::Row>().ok()?.map(Result::ok).collect());
+                let rows = found.and_then(|found| found.rows::<invalidation::Row>().ok()?.map(Result::ok).collect());
                 ready.news.lock().heard(rows);
             });
         }

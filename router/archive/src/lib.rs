@@ -17,13 +17,13 @@
 
 mod cql;
 mod embedded;
-mod fold;
-mod journal;
-mod text;
+mod projection;
+mod outbox;
+mod terms;
 
-pub use fold::{Card, Deal, Phase, Seen, Told, Write, fold, priced};
-pub use journal::Journal;
-pub use text::{Sought, small};
+pub use projection::{Card, Deal, Phase, Seen, Told, Write, fold, priced};
+pub use outbox::Journal;
+pub use terms::{Sought, small};
 
 use async_trait::async_trait;
 use futures_util::future::try_join_all;

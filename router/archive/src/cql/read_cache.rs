@@ -11,7 +11,7 @@
 //! A head grows by the pages that follow on it. People also begin further on (by a time, or with a cursor that another node gave): once they have
 //! been read as many rows as a head may have, it is read whole. So reading ahead at most doubles what a database has to give.
 
-use super::{news::Version, spans::PASSING};
+use super::{invalidation::Version, buckets::PASSING};
 use crate::{Entry, Place};
 use parking_lot::Mutex;
 use quick_cache::{Weighter, sync::Cache};

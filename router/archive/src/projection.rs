@@ -1,6 +1,6 @@
 //! What becomes of an auction in the archive, as values: from what is known of it and what its shard has now to what is written.
 
-use crate::{Note, text};
+use crate::{Note, terms};
 use serde::{Deserialize, Serialize};
 use std::{borrow::Cow, collections::BTreeSet, ops::RangeInclusive};
 
@@ -156,7 +156,7 @@ pub fn priced(currency: &str, prices: RangeInclusive<u64>) -> impl Iterator<Item
 
 /// Where an auction that is known like this is listed.
 fn lists(card: &Card) -> BTreeSet<(String, u64)> {
-    let words = text::words(&card.title).into_iter().map(|word| format!("word/{word}"));
+    let words = terms::words(&card.title).into_iter().map(|word| format!("word/{word}"));
     let own = ["all".to_owned(), format!("seller/{}", card.seller)];
     let by_beginning = own.into_iter().chain(words).map(|list| (list, card.at_ms));
     let phase = (card.phase.word().to_owned(), card.over_ms.unwrap_or(card.at_ms));
@@ -233,7 +233,7 @@ pub fn fold(known: Option<&Card>, seen: Seen, now_ms: u64) -> Option<Write> {
         Some((list, over_ms))
     });
     let told = Told {
-        title: text::small(&card.title).into(),
+        title: terms::small(&card.title).into(),
         seller: card.seller.as_str().into(),
         currency: seen.currency.into(),
         price: over_ms.map(|_| seen.price),
