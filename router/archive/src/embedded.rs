@@ -1,13 +1,15 @@
-//! A node's own archive: one file of ordered tables (redb).
+//! The embedded archive backend: one redb file per node.
 //!
-//! Rows of lists are small, since an auction has a dozen of them: what is shown of it stands once, beside them. So a search that looks at
-//! hundreds reads a few pages of the file.
+//! An auction has about a dozen list rows. They are small, and its full JSON is stored once, so a search that scans
+//! hundreds of rows reads only a few pages.
 //!
-//! Its disk is the log's, too, and a bid waits for the log. So it is synced once a second at most, and whenever a shard's offset is
-//! written: what a crash takes away is behind the offset, and is archived again. After a write that failed (a full disk) the file can't be
-//! used until it is opened again. What it hadn't synced is gone then: all who write here are told, and begin at their offsets.
+//! The file shares its disk with the WAL, which bids wait for. Auction writes are therefore fsynced at most once a
+//! second, and whenever a shard's checkpoint is written. Whatever a crash loses is after the checkpoint and is archived
+//! again. After a failed write (a full disk), redb has to reopen the file and loses unsynced writes. Writers are then
+//! notified and restart from their checkpoints.
 //!
-//! A node starts without it if it is damaged, or would have to be read from end to end first: then it is opened by whoever asks next.
+//! If the file is corrupt or needs a full repair scan, the node starts without it, and the next operation tries to open
+//! it.
 
 use crate::{Card, Entry, Failed, Note, Offset, Place, Store, Write, failed};
 use async_trait::async_trait;
@@ -21,121 +23,126 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// Between two syncs that nobody asked for.
-const SYNC: Duration = Duration::from_secs(1);
-/// Between two tries to open the file again.
-const AGAIN: Duration = Duration::from_secs(1);
-/// Whoever asks while it is opened waits so long: there are only so many threads for that.
-const WAIT: Duration = Duration::from_millis(100);
-/// In its folder.
+/// Minimum time between fsyncs of auction writes.
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
+/// Minimum time between attempts to reopen the file.
+const REOPEN_DELAY: Duration = Duration::from_secs(1);
+/// How long an operation waits while the file is being reopened. It is short because blocking threads are limited.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(100);
+/// File name within the archive's directory.
 const FILE: &str = "archive.redb";
 
-/// A row's place in a list: its name, time (turned round: the newest first) and id.
+/// Key of a list row: list name, bitwise-inverted time (so newest first) and id.
 type Key = (&'static str, u64, &'static str);
 
-/// By id: a card as JSON.
+/// Auction id to its summary as JSON.
 const CARDS: TableDefinition<'_, &str, &str> = TableDefinition::new("cards");
-/// What auctions in lists are judged by.
+/// List rows, holding the search fields as JSON.
 const LISTS: TableDefinition<'_, Key, &str> = TableDefinition::new("lists");
-/// By id: what is shown of an auction that is over.
+/// Auction id to the JSON of a closed auction.
 const BODIES: TableDefinition<'_, &str, &str> = TableDefinition::new("bodies");
-/// By auction and number.
+/// (auction id, sequence number) to event.
 const EVENTS: TableDefinition<'_, (&str, u64), &str> = TableDefinition::new("events");
-/// Their order, and they themselves.
+/// Records, as (version, JSON).
 const NOTES: TableDefinition<'_, Key, (u64, &str)> = TableDefinition::new("notes");
-/// By shard: `Offset`.
+/// Shard id to its checkpoint.
 const OFFSETS: TableDefinition<'_, u32, (u64, u64, u64)> = TableDefinition::new("offsets");
 
 struct Inner {
     dir: PathBuf,
     cache_bytes: usize,
-    /// Or why it isn't open.
+    /// The database, or the reason why it is not open.
     db: RwLock<Result<Database, String>>,
-    /// When it may be opened again.
-    next: Mutex<Instant>,
-    renewals: Arc<watch::Sender<u64>>,
+    /// Earliest time of the next reopen attempt.
+    reopen_at: Mutex<Instant>,
+    reopen_count: Arc<watch::Sender<u64>>,
     synced: Mutex<Instant>,
 }
 
 pub(crate) struct Embedded(Arc<Inner>);
 
 impl Embedded {
-    pub(crate) fn open(dir: &Path, cache_bytes: usize, renewals: Arc<watch::Sender<u64>>) -> Result<Embedded, Failed> {
+    pub(crate) fn open(
+        dir: &Path,
+        cache_bytes: usize,
+        reopen_count: Arc<watch::Sender<u64>>,
+    ) -> Result<Embedded, Failed> {
         let db = match open(dir, cache_bytes, false) {
             Ok(db) => Ok(db),
-            // By another process: then this folder isn't ours.
-            Err(why @ redb::Error::DatabaseAlreadyOpen) => return Err(failed(why)),
-            Err(why) => {
-                tracing::warn!(%why, "the archive can't be opened yet: the node starts without it");
-                Err(why.to_string())
+            // Another process uses this directory, so starting would be a mistake.
+            Err(error @ redb::Error::DatabaseAlreadyOpen) => return Err(failed(error)),
+            Err(error) => {
+                tracing::warn!(%error, "cannot open the archive; starting without it");
+                Err(error.to_string())
             }
         };
         Ok(Embedded(Arc::new(Inner {
             dir: dir.to_owned(),
             cache_bytes,
             db: RwLock::new(db),
-            next: Mutex::new(Instant::now()),
-            renewals,
+            reopen_at: Mutex::new(Instant::now()),
+            reopen_count,
             synced: Mutex::new(Instant::now()),
         })))
     }
 
-    /// Runs what may wait for the disk where it may.
+    /// Runs a database operation on a blocking thread, and reopens the file after an I/O error.
     async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Inner) -> Result<T, redb::Error> + Send + 'static,
     ) -> Result<T, Failed> {
         let inner = self.0.clone();
         let work = move || {
-            let done = work(&inner);
-            if let Err(redb::Error::Io(_) | redb::Error::PreviousIo) = &done {
-                inner.open_again();
+            let result = work(&inner);
+            if let Err(redb::Error::Io(_) | redb::Error::PreviousIo) = &result {
+                inner.reopen();
             }
-            done
+            result
         };
-        let done = tokio::task::spawn_blocking(work).await;
-        done.map_err(failed)?.map_err(failed)
+        let result = tokio::task::spawn_blocking(work).await;
+        result.map_err(failed)?.map_err(failed)
     }
 }
 
-/// `at_length`: even if the file has to be read from end to end first.
-fn open(dir: &Path, cache_bytes: usize, at_length: bool) -> Result<Database, redb::Error> {
-    // Over a damaged file redb may panic.
-    let opened = catch_unwind(|| open_tables(dir, cache_bytes, at_length));
-    opened.unwrap_or_else(|_| Err(redb::Error::Corrupted("its tables can't be read".into())))
+/// Opens the file. Without `allow_repair`, fails instead of running a full repair scan.
+fn open(dir: &Path, cache_bytes: usize, allow_repair: bool) -> Result<Database, redb::Error> {
+    // redb may panic on a corrupt file.
+    let opened = catch_unwind(|| open_tables(dir, cache_bytes, allow_repair));
+    opened.unwrap_or_else(|_| Err(redb::Error::Corrupted("its tables cannot be read".into())))
 }
 
-fn open_tables(dir: &Path, cache_bytes: usize, at_length: bool) -> Result<Database, redb::Error> {
+fn open_tables(dir: &Path, cache_bytes: usize, allow_repair: bool) -> Result<Database, redb::Error> {
     std::fs::create_dir_all(dir)?;
     let mut builder = Database::builder();
-    if !at_length {
+    if !allow_repair {
         builder.set_repair_callback(|repair| repair.abort());
     }
     let db = builder.set_cache_size(cache_bytes).create(dir.join(FILE))?;
-    // Readers find all tables. They are made together, and only once: a full disk has no room for that.
+    // Readers need all tables to exist. Create them in one transaction and only once, so that opening works on a full
+    // disk.
     if db.begin_read()?.open_table(OFFSETS).is_err() {
-        let tables = begin(&db, Durability::Immediate)?;
-        tables.open_table(CARDS)?;
-        tables.open_table(LISTS)?;
-        tables.open_table(BODIES)?;
-        tables.open_table(EVENTS)?;
-        tables.open_table(NOTES)?;
-        tables.open_table(OFFSETS)?;
-        tables.commit()?;
+        let txn = begin(&db, Durability::Immediate)?;
+        txn.open_table(CARDS)?;
+        txn.open_table(LISTS)?;
+        txn.open_table(BODIES)?;
+        txn.open_table(EVENTS)?;
+        txn.open_table(NOTES)?;
+        txn.open_table(OFFSETS)?;
+        txn.commit()?;
     }
     Ok(db)
 }
 
 fn begin(db: &Database, durability: Durability) -> Result<WriteTransaction, redb::Error> {
-    let mut tables = db.begin_write()?;
-    tables.set_durability(durability)?;
-    // With each sync the file remembers which of its pages are free: else all of them are read after a crash.
-    tables.set_quick_repair(true);
-    Ok(tables)
+    let mut txn = db.begin_write()?;
+    txn.set_durability(durability)?;
+    // Persist the allocator state with each sync, which avoids a full scan after a crash.
+    txn.set_quick_repair(true);
+    Ok(txn)
 }
 
-/// Rows of a list behind a place, the newest first, at most so many.
-fn newest<V: Value + 'static, T>(
+/// Reads up to `limit` rows of a list after a cursor, newest first.
+fn scan_list<V: Value + 'static, T>(
     rows: &impl ReadableTable<Key, V>,
     list: &str,
     after: Option<&Place>,
@@ -146,12 +153,12 @@ fn newest<V: Value + 'static, T>(
     let mut found = Vec::new();
     for row in rows.range((list, at, id)..)? {
         let (key, value) = row?;
-        let (of, at, id) = key.value();
-        if of != list || found.len() == limit {
+        let (row_list, at, id) = key.value();
+        if row_list != list || found.len() == limit {
             break;
         }
-        // The place itself was shown.
-        if after.is_none_or(|(at_ms, shown)| (!at, id) != (*at_ms, shown.as_str())) {
+        // The cursor's own row was on the previous page.
+        if after.is_none_or(|(at_ms, cursor_id)| (!at, id) != (*at_ms, cursor_id.as_str())) {
             found.push(read(!at, id, value.value())?);
         }
     }
@@ -160,38 +167,40 @@ fn newest<V: Value + 'static, T>(
 
 impl Inner {
     fn db(&self) -> Result<MappedRwLockReadGuard<'_, Database>, redb::Error> {
-        let closed = |why: &str| redb::Error::Io(std::io::Error::other(why));
-        let db = self.db.try_read_for(WAIT);
+        let closed = |error: &str| redb::Error::Io(std::io::Error::other(error));
+        let db = self.db.try_read_for(LOCK_TIMEOUT);
         let db = db.ok_or_else(|| closed("the file is being opened"))?;
         RwLockReadGuard::try_map(db, |db| db.as_ref().ok())
             .map_err(|db| closed(db.as_ref().err().map_or("", String::as_str)))
     }
 
-    fn open_again(&self) {
-        // Somebody does it already.
-        let Some(mut next) = self.next.try_lock() else { return };
+    fn reopen(&self) {
+        // Another thread is already reopening it.
+        let Some(mut reopen_at) = self.reopen_at.try_lock() else {
+            return;
+        };
         let began = Instant::now();
-        if began < *next {
+        if began < *reopen_at {
             return;
         }
         let mut db = self.db.write();
-        // Two can't have it open.
-        let known = std::mem::replace(&mut *db, Err(String::new())).err();
-        *db = open(&self.dir, self.cache_bytes, true).map_err(|why| why.to_string());
-        let rest = match &*db {
+        // Close the old handle first, since it holds the file lock.
+        let previous_error = std::mem::replace(&mut *db, Err(String::new())).err();
+        *db = open(&self.dir, self.cache_bytes, true).map_err(|error| error.to_string());
+        let delay = match &*db {
             Ok(_) => {
-                self.renewals.send_modify(|count| *count += 1);
-                AGAIN
+                self.reopen_count.send_modify(|count| *count += 1);
+                REOPEN_DELAY
             }
-            Err(why) => {
-                if known.as_ref() != Some(why) {
-                    tracing::warn!(%why, "the archive can't be opened again yet");
+            Err(error) => {
+                if previous_error.as_ref() != Some(error) {
+                    tracing::warn!(%error, "cannot reopen the archive; will retry");
                 }
-                // All of the file may have been read, from a disk that bids wait for.
-                AGAIN.max(began.elapsed() * 10)
+                // The attempt may have scanned the whole file on the WAL's disk, so back off in proportion.
+                REOPEN_DELAY.max(began.elapsed() * 10)
             }
         };
-        *next = Instant::now() + rest;
+        *reopen_at = Instant::now() + delay;
     }
 
     fn write(
@@ -200,18 +209,18 @@ impl Inner {
         work: impl FnOnce(&WriteTransaction) -> Result<(), redb::Error>,
     ) -> Result<(), redb::Error> {
         let db = self.db()?;
-        let tables = begin(&db, durability)?;
-        work(&tables)?;
-        Ok(tables.commit()?)
+        let txn = begin(&db, durability)?;
+        work(&txn)?;
+        Ok(txn.commit()?)
     }
 
     fn put(&self, writes: &[Write]) -> Result<(), redb::Error> {
         let mut synced = self.synced.lock();
-        let due = synced.elapsed() >= SYNC;
+        let due = synced.elapsed() >= SYNC_INTERVAL;
         let durability = if due { Durability::Immediate } else { Durability::None };
-        self.write(durability, |tables| {
-            let (mut cards, mut lists) = (tables.open_table(CARDS)?, tables.open_table(LISTS)?);
-            let (mut events, mut bodies) = (tables.open_table(EVENTS)?, tables.open_table(BODIES)?);
+        self.write(durability, |txn| {
+            let (mut cards, mut lists) = (txn.open_table(CARDS)?, txn.open_table(LISTS)?);
+            let (mut events, mut bodies) = (txn.open_table(EVENTS)?, txn.open_table(BODIES)?);
             for write in writes {
                 let card = &write.card;
                 for (seq, body) in &write.events {
@@ -229,7 +238,7 @@ impl Inner {
                 let text = serde_json::to_string(card).unwrap_or_default();
                 cards.insert(card.auction.as_str(), text.as_str())?;
             }
-            put_notes(tables, writes.iter().flat_map(|write| &write.notes))
+            put_notes(txn, writes.iter().flat_map(|write| &write.notes))
         })?;
         if due {
             *synced = Instant::now();
@@ -237,8 +246,11 @@ impl Inner {
         Ok(())
     }
 
-    /// Writes what must be there after a crash, too.
-    fn keep(&self, work: impl FnOnce(&WriteTransaction) -> Result<(), redb::Error>) -> Result<(), redb::Error> {
+    /// Commits a write and fsyncs it.
+    fn write_durably(
+        &self,
+        work: impl FnOnce(&WriteTransaction) -> Result<(), redb::Error>,
+    ) -> Result<(), redb::Error> {
         let mut synced = self.synced.lock();
         self.write(Durability::Immediate, work)?;
         *synced = Instant::now();
@@ -247,7 +259,7 @@ impl Inner {
 
     fn list(&self, list: &str, after: Option<&Place>, limit: usize) -> Result<Vec<Entry>, redb::Error> {
         let lists = self.db()?.begin_read()?.open_table(LISTS)?;
-        newest(&lists, list, after, limit, |at_ms, auction, told: &str| {
+        scan_list(&lists, list, after, limit, |at_ms, auction, told: &str| {
             Ok(Entry {
                 at_ms,
                 auction: auction.into(),
@@ -264,7 +276,7 @@ impl Inner {
 
     fn notes(&self, list: &str, after: Option<&Place>, limit: usize) -> Result<Vec<Note>, redb::Error> {
         let notes = self.db()?.begin_read()?.open_table(NOTES)?;
-        newest(&notes, list, after, limit, |at_ms, id, (order, body): (u64, &str)| {
+        scan_list(&notes, list, after, limit, |at_ms, id, (order, body): (u64, &str)| {
             Ok(Note {
                 list: list.to_owned(),
                 at_ms,
@@ -282,8 +294,8 @@ impl Inner {
     }
 }
 
-fn put_notes<'a>(tables: &WriteTransaction, notes: impl Iterator<Item = &'a Note>) -> Result<(), redb::Error> {
-    let mut table = tables.open_table(NOTES)?;
+fn put_notes<'a>(txn: &WriteTransaction, notes: impl Iterator<Item = &'a Note>) -> Result<(), redb::Error> {
+    let mut table = txn.open_table(NOTES)?;
     for note in notes {
         let place = (note.list.as_str(), !note.at_ms, note.id.as_str());
         table.insert(place, (note.order, note.body.as_str()))?;
@@ -322,7 +334,7 @@ impl Store for Embedded {
     }
 
     async fn note(&self, notes: Vec<Note>) -> Result<(), Failed> {
-        self.run(move |inner| inner.keep(|tables| put_notes(tables, notes.iter())))
+        self.run(move |inner| inner.write_durably(|txn| put_notes(txn, notes.iter())))
             .await
     }
 
@@ -343,9 +355,9 @@ impl Store for Embedded {
 
     async fn reach(&self, shard: u32, offset: Offset) -> Result<(), Failed> {
         self.run(move |inner| {
-            inner.keep(|tables| {
+            inner.write_durably(|txn| {
                 let row = (offset.epoch, offset.settled, offset.at_ms);
-                tables.open_table(OFFSETS)?.insert(shard, row)?;
+                txn.open_table(OFFSETS)?.insert(shard, row)?;
                 Ok(())
             })
         })
@@ -359,26 +371,26 @@ mod tests {
     use super::*;
 
     fn embedded(dir: &Path) -> (Embedded, Arc<watch::Sender<u64>>) {
-        let renewals = Arc::new(watch::Sender::new(0));
+        let reopen_count = Arc::new(watch::Sender::new(0));
         (
-            Embedded::open(dir, crate::EMBEDDED_CACHE_BYTES, renewals.clone()).unwrap(),
-            renewals,
+            Embedded::open(dir, crate::EMBEDDED_CACHE_BYTES, reopen_count.clone()).unwrap(),
+            reopen_count,
         )
     }
 
     #[tokio::test]
-    async fn after_a_write_that_failed_the_file_is_opened_again() {
+    async fn reopens_the_file_after_a_failed_write() {
         let dir = tempfile::tempdir().unwrap();
-        let (archive, renewals) = embedded(dir.path());
+        let (archive, reopen_count) = embedded(dir.path());
         let fails = archive.run(|_| Err::<(), _>(redb::Error::PreviousIo));
         assert!(fails.await.is_err());
-        assert_eq!(*renewals.borrow(), 1, "whoever writes here is told");
+        assert_eq!(*reopen_count.borrow(), 1, "writers are notified");
         assert_eq!(archive.list("live", None, 9).await.unwrap().len(), 0);
     }
 
     #[tokio::test]
-    async fn a_damaged_file_keeps_no_node_from_starting() {
-        // bytes that are left of it
+    async fn a_corrupt_file_does_not_prevent_startup() {
+        // Number of leading bytes left intact.
         for left in [0, 4_096] {
             let dir = tempfile::tempdir().unwrap();
             drop(embedded(dir.path()));
@@ -388,21 +400,21 @@ mod tests {
             std::fs::write(&file, bytes).unwrap();
             let (archive, _) = embedded(dir.path());
             assert!(archive.list("live", None, 9).await.is_err(), "{left}");
-            // Once it is taken away it is made anew.
+            // Once the file is deleted, a new one is created.
             std::fs::remove_file(&file).unwrap();
-            *archive.0.next.lock() = Instant::now();
+            *archive.0.reopen_at.lock() = Instant::now();
             assert!(archive.list("live", None, 9).await.is_err(), "{left}");
             assert_eq!(archive.list("live", None, 9).await.unwrap().len(), 0, "{left}");
         }
     }
 
     #[test]
-    fn what_a_crash_leaves_is_open_at_once() {
+    fn opens_without_repair_after_a_crash() {
         let dir = tempfile::tempdir().unwrap();
         let (archive, _) = embedded(dir.path());
         for durability in [Durability::Immediate, Durability::None] {
-            let written = archive.0.write(durability, |tables| {
-                tables.open_table(OFFSETS)?.insert(1_u32, (1_u64, 1_u64, 1_u64))?;
+            let written = archive.0.write(durability, |txn| {
+                txn.open_table(OFFSETS)?.insert(1_u32, (1_u64, 1_u64, 1_u64))?;
                 Ok(())
             });
             written.unwrap();

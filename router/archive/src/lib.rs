@@ -1,28 +1,29 @@
-//! The archive: auctions by time, seller, bidder and word, and all that happened in them and around them, for whoever looks back.
+//! The archive: a derived index of auctions by time, seller, bidder, price and title word, with their events, chat,
+//! orders and audit records. It serves search and history.
 //!
 //! ```text
-//!   a shard's replica --which auctions changed?--> fold (pure): card, lists, orders --> embedded (redb), each node its own,
-//!   chats, operators' deeds --journal: a bounded queue, in files----------------------> or Cassandra/ScyllaDB, one for all
-//!   edges <---------------------------------------- lists, events, notes --------------'
+//!   shard replica --changed auctions--> projection (pure) --+--> embedded (redb, one per node)
+//!   chat, audit   --> outbox (bounded queue on disk) -------'    or cql (Cassandra/ScyllaDB, shared)
+//!                                                                  '--> edges: lists, events, records
 //! ```
 //!
-//! **The truth is in the shards**, which keep every auction for ever. So nothing is handed over that could be lost: whoever archives asks what
-//! changed, reads it, and writes it here; if that fails, it asks again. What waits is an auction's name, never its events, and no bid knows of it.
-//! Only what stands in no shard's log (a line of chat) is handed over, and waits in the `Journal`.
+//! The shards are the source of truth and keep every auction. The archiver pulls: it asks which auctions changed, reads
+//! them and writes them here, retrying on failure. Only auction ids are ever queued, so no event can be lost and no bid
+//! waits for the archive. Data that is in no Raft log, such as chat, is pushed through the [`Journal`].
 //!
-//! **Written twice is written once.** A row's key is what it tells of: an event's is `(auction, seq)`. An auction's own rows bear its version as
-//! their time, so that of two writers the one who knows more wins, in whatever order they come.
+//! Writes are idempotent, because rows have natural keys such as `(auction, seq)`. In the shared archive, an auction's
+//! rows use its version as their write timestamp, so the newer state wins whatever order writers arrive in.
 //!
-//! Deliberately absent: where changes come from (`node`), what is shown of an auction (the edge makes the text that is kept).
+//! Change detection is in `node`. The JSON that is stored for an auction is rendered by the edge.
 
 mod cql;
 mod embedded;
-mod projection;
 mod outbox;
+mod projection;
 mod terms;
 
-pub use projection::{Card, Deal, Phase, Seen, Told, Write, fold, priced};
 pub use outbox::Journal;
+pub use projection::{Card, Deal, Phase, Seen, Told, Write, fold, priced};
 pub use terms::{Sought, small};
 
 use async_trait::async_trait;
@@ -39,10 +40,10 @@ use tokio::{
 const EMBEDDED_CACHE_BYTES: usize = 32 << 20;
 /// Default size of the caches in front of a CQL archive.
 const CQL_CACHE_BYTES: usize = 192 << 20;
-/// After a failure so long without a question, nobody is trying again: whoever does has failed again by then.
-const UNASKED: Duration = Duration::from_secs(5);
+/// A failure this old is no longer being retried, since a retry would have failed again by now.
+const PROBE_AFTER: Duration = Duration::from_secs(5);
 
-/// The archive gives no answer; it may later.
+/// The archive is unavailable. A retry may succeed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the archive gives no answer: {0}")]
 pub struct Failed(pub String);
@@ -51,59 +52,59 @@ fn failed(error: impl std::fmt::Display) -> Failed {
     Failed(error.to_string())
 }
 
-/// An auction in a list. Cheap to clone: a search looks at hundreds.
+/// One row of an auction list. Cheap to clone, because a search scans hundreds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// When it began or is to begin, unix ms; in lists of what is over, when it ended.
+    /// Actual or scheduled start in Unix milliseconds. In lists of closed auctions, the closing time.
     pub at_ms: u64,
-    /// Which.
+    /// Auction id.
     pub auction: Arc<str>,
-    /// `Told`, as JSON.
+    /// The search fields ([`Told`]) as JSON.
     pub told: Arc<str>,
 }
 
 impl Entry {
-    /// Where it stands.
+    /// This row's position, for use as a cursor.
     #[must_use]
     pub fn place(&self) -> Place {
         (self.at_ms, String::from(&*self.auction))
     }
 }
 
-/// Something that was said or done, or an order: by list, and the newest first.
+/// A record in a time-ordered list: a chat message, an audit entry or an order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Note {
-    /// `chat/AUCTION`, `kept/AUCTION`, `said/PERSON`, `orders`, `orders/PERSON`, `audit`.
+    /// The list's name: `chat/AUCTION`, `kept/AUCTION`, `said/PERSON`, `orders`, `orders/PERSON` or `audit`.
     pub list: String,
-    /// When, unix ms.
+    /// Time in Unix milliseconds.
     pub at_ms: u64,
-    /// Its own among those of the same moment.
+    /// Distinguishes records with the same time.
     pub id: String,
-    /// Of two notes at one place the one with the larger number stays.
+    /// Version. Of two records with the same list, time and id, the higher version wins.
     pub order: u64,
-    /// What, as JSON.
+    /// The content as JSON.
     pub body: String,
 }
 
-/// A place in a list: what comes after it is older, or of the same moment and behind it by id.
+/// A list cursor: (time, id). Lists are sorted by time descending, then id ascending.
 pub type Place = (u64, String);
 
-/// How far a shard is archived: all that had happened by then.
+/// A shard's checkpoint: everything up to it is archived.
 #[derive(Clone, Copy, Default, Debug, PartialEq, Eq)]
 pub struct Offset {
-    /// Of the shard's feeds: another one begins anew.
+    /// The shard's feed epoch. In a new epoch, archiving starts over.
     pub epoch: u64,
-    /// Settled auctions.
+    /// Number of settled auctions archived.
     pub settled: u64,
-    /// Wall time: orders that changed later may be missing.
+    /// Unix milliseconds. Orders that changed later may be missing.
     pub at_ms: u64,
 }
 
-/// What both kinds of archive can do.
+/// The operations of an archive backend. [`Archive`] documents them.
 #[async_trait]
 trait Store: Send + Sync + 'static {
     async fn card(&self, auction: &str) -> Result<Option<Card>, Failed>;
-    /// All of it, or an error; then some of it may be there.
+    /// Not atomic: after an error, some of the writes may have been applied.
     async fn put(&self, writes: Vec<Write>) -> Result<(), Failed>;
     async fn list(&self, list: &str, after: Option<Place>, limit: usize) -> Result<Vec<Entry>, Failed>;
     async fn bodies(&self, auctions: Vec<String>) -> Result<Vec<Option<String>>, Failed>;
@@ -114,22 +115,22 @@ trait Store: Send + Sync + 'static {
     async fn reach(&self, shard: u32, offset: Offset) -> Result<(), Failed>;
 }
 
-/// An archive. Cheap to clone.
+/// A handle to an archive. Cheap to clone.
 #[derive(Clone)]
 pub struct Archive {
     store: Arc<dyn Store>,
     shared: bool,
-    /// Why it gave no answer last, and when that was; nothing once it is known to be well again.
-    ails: Arc<Mutex<Option<(Failed, Instant)>>>,
-    /// How often it may have lost what it had taken.
-    renewals: Arc<watch::Sender<u64>>,
+    /// The last failure and its time, until the archive is known to be healthy again.
+    last_failure: Arc<Mutex<Option<(Failed, Instant)>>>,
+    /// Counts the times that the backend was reopened and may have lost unsynced writes.
+    reopen_count: Arc<watch::Sender<u64>>,
 }
 
 impl Archive {
-    /// One of this node's own, in a folder. What lies there may be damaged: then it gives no answer.
+    /// Opens this node's embedded archive in `dir`. If the file is corrupt this still succeeds, and operations fail.
     ///
     /// # Errors
-    /// When another process has it.
+    /// Fails if another process has the archive open.
     pub fn embedded(dir: &Path) -> Result<Archive, Failed> {
         Archive::embedded_with_cache(dir, EMBEDDED_CACHE_BYTES)
     }
@@ -139,16 +140,18 @@ impl Archive {
     /// # Errors
     /// When another process has the archive open.
     pub fn embedded_with_cache(dir: &Path, cache_bytes: usize) -> Result<Archive, Failed> {
-        let renewals = Arc::new(watch::Sender::new(0));
-        let store = Arc::new(embedded::Embedded::open(dir, cache_bytes, renewals.clone())?);
-        Ok(Archive::over(store, false, renewals))
+        let reopen_count = Arc::new(watch::Sender::new(0));
+        let store = Arc::new(embedded::Embedded::open(dir, cache_bytes, reopen_count.clone())?);
+        Ok(Archive::with_store(store, false, reopen_count))
     }
 
-    /// One that all nodes share: `cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?OPTION[&OPTION]]`. It need not be there yet.
-    /// Options: `replicas=N` (3); `ca=FILE`, its authorities as PEM, with which it is spoken to by TLS.
+    /// Creates a client for a shared CQL archive. It connects lazily, so the database may still be down.
+    ///
+    /// The URL is `cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?OPTION[&OPTION]]`. The options are `replicas=N`
+    /// (default 3) and `ca=FILE`, which enables TLS with the CA certificates in that PEM file.
     ///
     /// # Errors
-    /// When that is no such address, or no such file.
+    /// Fails if the URL is invalid or its CA file cannot be read.
     pub fn cql(url: &str) -> Result<Archive, Failed> {
         Archive::cql_with_cache(url, CQL_CACHE_BYTES)
     }
@@ -159,91 +162,101 @@ impl Archive {
     /// When the URL is invalid or its CA file cannot be read.
     pub fn cql_with_cache(url: &str, cache_bytes: usize) -> Result<Archive, Failed> {
         let store = Arc::new(cql::Cql::new(url, cache_bytes)?);
-        Ok(Archive::over(store, true, Arc::default()))
+        Ok(Archive::with_store(store, true, Arc::default()))
     }
 
-    fn over(store: Arc<dyn Store>, shared: bool, renewals: Arc<watch::Sender<u64>>) -> Archive {
+    fn with_store(store: Arc<dyn Store>, shared: bool, reopen_count: Arc<watch::Sender<u64>>) -> Archive {
         Archive {
             store,
             shared,
-            ails: Arc::default(),
-            renewals,
+            last_failure: Arc::default(),
+            reopen_count,
         }
     }
 
-    /// Changes when it may have lost what it had taken since the last `reach` of each shard: that is to be written again.
+    /// Changes when writes since each shard's last checkpoint may have been lost and must be repeated.
     #[must_use]
     pub fn renewed(&self) -> watch::Receiver<u64> {
-        self.renewals.subscribe()
+        self.reopen_count.subscribe()
     }
 
-    /// Passes an answer on, and remembers whether there was one.
-    fn heard<T>(&self, answer: Result<T, Failed>) -> Result<T, Failed> {
-        *self.ails.lock() = answer.as_ref().err().map(|why| (why.clone(), Instant::now()));
-        answer
+    /// Records the result of a write or health probe, and returns it.
+    fn track<T>(&self, result: Result<T, Failed>) -> Result<T, Failed> {
+        *self.last_failure.lock() = result.as_ref().err().map(|error| (error.clone(), Instant::now()));
+        result
     }
 
-    /// The same of a read, whose answer doesn't tell that all is well again: it may come from memory, or from a disk that is full.
-    fn read<T>(&self, answer: Result<T, Failed>) -> Result<T, Failed> {
-        answer.or_else(|why| self.heard(Err(why)))
+    /// Records a read's result only if it failed. A successful read does not prove health: it may come from a cache or
+    /// a full disk.
+    fn track_read<T>(&self, result: Result<T, Failed>) -> Result<T, Failed> {
+        result.or_else(|error| self.track(Err(error)))
     }
 
-    /// What is missing while it gives no answer, in words for operators.
+    /// A warning for operators while the archive is failing.
     #[must_use]
     pub fn ails(&self) -> Option<String> {
-        let ails = self.ails.lock();
-        let (why, _) = ails.as_ref()?;
-        Some(format!("{why}: nobody can search, and what happens is archived later"))
+        let failure = self.last_failure.lock();
+        let (error, _) = failure.as_ref()?;
+        Some(format!(
+            "{error}: search is unavailable, and changes will be archived when it recovers"
+        ))
     }
 
-    /// Keeps `ails` true to life, for ever: whoever failed last may never ask again (a search, a leader that has handed over since).
+    /// Probes the archive forever to clear a stale warning. The caller that saw the failure may never retry, for
+    /// example a search or a former leader.
     pub async fn look_after(self) {
         loop {
-            sleep(UNASKED).await;
-            let is_old = self.ails.lock().as_ref().is_some_and(|(_, at)| at.elapsed() >= UNASKED);
-            if is_old {
-                // Never answered from memory; how it ends is remembered.
+            sleep(PROBE_AFTER).await;
+            let is_stale = self
+                .last_failure
+                .lock()
+                .as_ref()
+                .is_some_and(|(_, at)| at.elapsed() >= PROBE_AFTER);
+            if is_stale {
+                // This read bypasses all caches, and records its result.
                 let _ = self.offset(0).await;
             }
         }
     }
 
-    /// All nodes write to the same one: then a shard's leader does it for all.
+    /// Whether all nodes use this same archive, in which case only a shard's leader writes for it.
     #[must_use]
     pub fn is_shared(&self) -> bool {
         self.shared
     }
 
-    /// What is known of an auction.
+    /// Reads an auction's stored summary.
     ///
     /// # Errors
-    /// `Failed`, as of all that follows.
+    /// Fails if the archive is unavailable.
     pub async fn card(&self, auction: &str) -> Result<Option<Card>, Failed> {
-        self.read(self.store.card(auction).await)
+        self.track_read(self.store.card(auction).await)
     }
 
-    /// Writes what `fold` made.
+    /// Applies writes produced by [`fold()`].
     ///
     /// # Errors
-    /// Then all of it is to be written again.
+    /// On failure, the caller must repeat all of them.
     pub async fn put(&self, writes: Vec<Write>) -> Result<(), Failed> {
-        self.heard(self.store.put(writes).await)
+        self.track(self.store.put(writes).await)
     }
 
-    /// At most `limit` auctions of a list after a place, the newest first. Lists: `all`, `scheduled`, `live`, `closed`, `seller/ID`,
-    /// `bidder/ID` and `price/CURRENCY/ZEROS` (of what is over: `priced`), `word/TERM`. That one of them has ended may be told a minute late:
-    /// then it has a body already. What another node wrote may be told 250 ms late.
+    /// Reads up to `limit` rows of a list after a cursor, newest first.
+    ///
+    /// The lists are `all`, `scheduled`, `live`, `closed`, `seller/ID` and `word/TERM`, and for closed auctions
+    /// `bidder/ID` and `price/CURRENCY/ZEROS` (see [`priced`]). Caching can delay another node's writes by 250 ms. A
+    /// row can show an auction as open for a minute after its close, but its body exists by then.
     ///
     /// # Errors
-    /// `Failed`.
+    /// Fails if the archive is unavailable.
     pub async fn list(&self, list: &str, after: Option<Place>, limit: usize) -> Result<Vec<Entry>, Failed> {
-        self.read(self.store.list(list, after, limit).await)
+        self.track_read(self.store.list(list, after, limit).await)
     }
 
-    /// The same of several lists, each for itself.
+    /// Like [`Archive::list`], for several lists concurrently.
     ///
     /// # Errors
-    /// `Failed`.
+    /// Fails if the archive is unavailable.
     pub async fn lists(
         &self,
         lists: &[String],
@@ -253,55 +266,55 @@ impl Archive {
         try_join_all(lists.iter().map(|list| self.list(list, after.cloned(), limit))).await
     }
 
-    /// What is shown of these auctions; none of those that aren't over: their shards know better.
+    /// The stored JSON of each auction, or `None` if it is not closed. Open auctions must be read from their shards.
     ///
     /// # Errors
-    /// `Failed`.
+    /// Fails if the archive is unavailable.
     pub async fn bodies(&self, auctions: Vec<String>) -> Result<Vec<Option<String>>, Failed> {
         if auctions.is_empty() {
             return Ok(Vec::new());
         }
-        self.read(self.store.bodies(auctions).await)
+        self.track_read(self.store.bodies(auctions).await)
     }
 
-    /// An auction's events after one, oldest first, as they were written.
+    /// Reads an auction's events after sequence number `after`, oldest first, as stored.
     ///
     /// # Errors
-    /// `Failed`.
+    /// Fails if the archive is unavailable.
     pub async fn events(&self, auction: &str, after: u64, limit: usize) -> Result<Vec<String>, Failed> {
-        self.read(self.store.events(auction, after, limit).await)
+        self.track_read(self.store.events(auction, after, limit).await)
     }
 
-    /// Writes notes down; who can't wait leaves them to a `Journal`.
+    /// Stores records. A caller that must not wait uses a [`Journal`] instead.
     ///
     /// # Errors
-    /// Then all of them are to be written again.
+    /// On failure, the caller must repeat all of them.
     pub async fn note(&self, notes: Vec<Note>) -> Result<(), Failed> {
-        self.heard(self.store.note(notes).await)
+        self.track(self.store.note(notes).await)
     }
 
-    /// At most `limit` notes of a list after a place, the newest first.
+    /// Reads up to `limit` records of a list after a cursor, newest first.
     ///
     /// # Errors
-    /// `Failed`.
+    /// Fails if the archive is unavailable.
     pub async fn notes(&self, list: &str, after: Option<Place>, limit: usize) -> Result<Vec<Note>, Failed> {
-        self.read(self.store.notes(list, after, limit).await)
+        self.track_read(self.store.notes(list, after, limit).await)
     }
 
-    /// How far a shard is archived.
+    /// Reads a shard's checkpoint.
     ///
     /// # Errors
-    /// `Failed`.
+    /// Fails if the archive is unavailable.
     pub async fn offset(&self, shard: u32) -> Result<Offset, Failed> {
-        self.heard(self.store.offset(shard).await)
+        self.track(self.store.offset(shard).await)
     }
 
-    /// A shard is archived so far: all that was put before is kept.
+    /// Advances a shard's checkpoint, which also makes all earlier writes durable.
     ///
     /// # Errors
-    /// `Failed`.
+    /// Fails if the archive is unavailable.
     pub async fn reach(&self, shard: u32, offset: Offset) -> Result<(), Failed> {
-        self.heard(self.store.reach(shard, offset).await)
+        self.track(self.store.reach(shard, offset).await)
     }
 }
 

@@ -1,15 +1,16 @@
-//! What is said and done beside the shards' logs, on its way to the archive.
+//! A disk-backed outbox for records that are in no Raft log: chat messages and audit entries.
 //!
 //! ```text
-//!   note --queue--> a thread writes it down at once: notes/0000000007, a line each
-//!                                             `--each second, the oldest file--> the archive; then the file goes
+//!   record --channel--> writer thread appends a JSON line to notes/0000000007
+//!                                              '--> each second: upload closed files, oldest first, then delete them
 //! ```
 //!
-//! Whoever notes something never waits, and a process that dies leaves what it noted in its folder for its next start. What the archive doesn't
-//! take stays there, up to a bound; beyond it notes are lost, and that is said. So a chat's history may have a gap after hours without an archive;
-//! money and bids come from the shards themselves, and have none. What can't be written down (a full disk) waits in memory.
+//! Callers never block, and records that are pending when the process dies are uploaded after its restart. While the
+//! archive is down, records accumulate up to a limit. Further ones are dropped with a warning, so chat history can have
+//! a gap after an outage of hours. Bids and orders come from the shards and are not affected. Records that cannot be
+//! written to disk wait in memory.
 //!
-//! Nothing here waits for the disk's own cache: after a loss of power the last seconds of what was said may be missing.
+//! The files are not fsynced, so a power failure can lose the last few seconds.
 
 use crate::{Archive, Note};
 use parking_lot::Mutex;
@@ -30,14 +31,14 @@ use tokio::{
     time::sleep,
 };
 
-/// What comes within this time is written together: an archive in a node's own folder shares its disk with bids.
-const GATHER: Duration = Duration::from_secs(1);
-/// Notes after which a file is closed: so many are archived at a time.
-const TOGETHER: u64 = 5_000;
-/// While the archive is away it is said again after so many tries how many notes were lost.
-const TOLD: u32 = 60;
+/// Batching interval and retry delay. Batching matters because an embedded archive shares its disk with the WAL.
+const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
+/// Records after which a file is closed. Each file is uploaded as one batch.
+const BATCH_RECORDS: u64 = 5_000;
+/// During an outage, dropped records are logged once per this many retries.
+const WARN_EVERY_RETRIES: u32 = 60;
 
-/// The way for notes. Cheap to clone; one that goes nowhere by default.
+/// A handle to the outbox. Cheap to clone. The default value discards all records.
 #[derive(Clone, Default)]
 pub struct Journal(Option<Queue>);
 
@@ -49,10 +50,11 @@ struct Queue {
 }
 
 impl Journal {
-    /// One that writes into `archive`, as long as a clone of it lives, by way of the folder `dir`. `backlog`: notes that wait, at most.
+    /// Starts an outbox that spools to `dir` and uploads to `archive` for as long as a clone exists. At most `backlog`
+    /// records wait.
     ///
     /// # Errors
-    /// The folder can't be made or read.
+    /// Fails if the directory cannot be created or read.
     pub fn start(archive: Archive, dir: &Path, backlog: usize) -> io::Result<Journal> {
         let backlog = backlog.max(1);
         let (notes, queue) = mpsc::channel(backlog);
@@ -60,38 +62,38 @@ impl Journal {
         let writing = spool.clone();
         let write = move || writing.write(queue);
         std::thread::Builder::new().name("notes".into()).spawn(write)?;
-        tokio::spawn(archive_all(archive, spool.clone()));
+        tokio::spawn(upload_loop(archive, spool.clone()));
         let backlog = backlog as u64;
         Ok(Journal(Some(Queue { notes, spool, backlog })))
     }
 
-    /// Has something written down. Never waits.
+    /// Enqueues a record without blocking. Drops it if the backlog is full.
     pub fn note(&self, note: Note) {
         let Some(Queue { notes, spool, backlog }) = &self.0 else {
             return;
         };
-        if spool.waiting.fetch_add(1, Ordering::Relaxed) >= *backlog || notes.try_send(note).is_err() {
-            spool.lose(1);
+        if spool.pending.fetch_add(1, Ordering::Relaxed) >= *backlog || notes.try_send(note).is_err() {
+            spool.record_dropped(1);
         }
     }
 }
 
-/// Notes in files, each named by its number, the oldest first.
+/// The spool directory, with sequentially numbered files.
 struct Spool {
     dir: PathBuf,
-    open: Mutex<Open>,
-    /// What couldn't be written down.
+    open: Mutex<CurrentFile>,
+    /// Records that could not be written to disk.
     unwritten: Mutex<Vec<Note>>,
-    /// Notes that aren't archived yet, wherever they are.
-    waiting: AtomicU64,
-    lost: AtomicU64,
-    /// There is something to archive, or nothing will come any more.
-    more: Notify,
+    /// Number of records not yet archived: in the channel, in memory or on disk.
+    pending: AtomicU64,
+    dropped: AtomicU64,
+    /// Wakes the uploader when there are new records or the writer has ended.
+    wakeup: Notify,
     ended: AtomicBool,
 }
 
-/// The file that is written to.
-struct Open {
+/// The file being appended to.
+struct CurrentFile {
     file: Option<File>,
     notes: u64,
     next: u64,
@@ -101,49 +103,49 @@ impl Spool {
     fn open(dir: &Path) -> io::Result<Spool> {
         fs::create_dir_all(dir)?;
         let dir = dir.to_owned();
-        let left = files(&dir)?;
-        let mut waiting = 0;
-        for (_, path) in &left {
-            // One that can't be read keeps nobody from starting: `archive_closed` tells of it.
+        let existing = files(&dir)?;
+        let mut pending = 0;
+        for (_, path) in &existing {
+            // An unreadable file must not prevent startup. `upload_closed_files` logs it.
             let text = fs::read(path).unwrap_or_default();
-            waiting += text.iter().filter(|byte| **byte == b'\n').count() as u64;
+            pending += text.iter().filter(|byte| **byte == b'\n').count() as u64;
         }
-        let next = left.last().map_or(1, |(number, _)| number + 1);
-        let more = Notify::new();
-        if !left.is_empty() {
-            more.notify_one();
+        let next = existing.last().map_or(1, |(number, _)| number + 1);
+        let wakeup = Notify::new();
+        if !existing.is_empty() {
+            wakeup.notify_one();
         }
         Ok(Spool {
             dir,
-            open: Mutex::new(Open {
+            open: Mutex::new(CurrentFile {
                 file: None,
                 notes: 0,
                 next,
             }),
             unwritten: Mutex::default(),
-            waiting: waiting.into(),
-            lost: 0.into(),
-            more,
+            pending: pending.into(),
+            dropped: 0.into(),
+            wakeup,
             ended: false.into(),
         })
     }
 
-    /// Writes down what comes, until nobody is left who notes anything.
+    /// Appends incoming records until all senders are dropped.
     fn write(&self, mut queue: mpsc::Receiver<Note>) {
         let mut notes = Vec::new();
-        while queue.blocking_recv_many(&mut notes, TOGETHER as usize) > 0 {
+        while queue.blocking_recv_many(&mut notes, BATCH_RECORDS as usize) > 0 {
             if let Err(error) = self.append(&notes) {
                 let mut unwritten = self.unwritten.lock();
                 if unwritten.is_empty() {
-                    tracing::warn!(%error, "notes of chats and deeds can't be written down: they wait in memory");
+                    tracing::warn!(%error, "cannot spool chat and audit records to disk; keeping them in memory");
                 }
                 unwritten.append(&mut notes);
             }
             notes.clear();
-            self.more.notify_one();
+            self.wakeup.notify_one();
         }
         self.ended.store(true, Ordering::Release);
-        self.more.notify_one();
+        self.wakeup.notify_one();
     }
 
     fn append(&self, notes: &[Note]) -> io::Result<()> {
@@ -163,47 +165,49 @@ impl Spool {
             }
         };
         let before = file.stream_position()?;
-        // Half a line would spoil the next one.
+        // Truncate a partial line, which would corrupt the next one.
         let written = match file.write_all(&lines) {
             Err(error) => file.set_len(before).and(Err(error)),
             written => written,
         };
         open.notes += notes.len() as u64;
-        if written.is_err() || open.notes >= TOGETHER {
+        if written.is_err() || open.notes >= BATCH_RECORDS {
             open.file = None;
         }
         written
     }
 
-    fn lose(&self, notes: u64) {
-        self.done(notes);
-        self.lost.fetch_add(notes, Ordering::Relaxed);
+    fn record_dropped(&self, notes: u64) {
+        self.release(notes);
+        self.dropped.fetch_add(notes, Ordering::Relaxed);
     }
 
-    fn tell_lost(&self) {
-        let lost = self.lost.swap(0, Ordering::Relaxed);
-        if lost > 0 {
+    fn log_dropped(&self) {
+        let dropped = self.dropped.swap(0, Ordering::Relaxed);
+        if dropped > 0 {
             tracing::warn!(
-                lost,
-                "notes of chats and deeds found no room while the archive was away"
+                dropped,
+                "dropped chat and audit records: archive.backlog filled up while the archive was unavailable"
             );
         }
     }
 
-    fn done(&self, notes: u64) {
-        let fewer = |waiting: u64| Some(waiting.saturating_sub(notes));
-        let _ = self.waiting.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fewer);
+    fn release(&self, notes: u64) {
+        let subtract = |pending: u64| Some(pending.saturating_sub(notes));
+        let _ = self
+            .pending
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, subtract);
     }
 
-    /// What is there to be archived. The next note begins another file.
-    fn closed(&self) -> io::Result<Vec<(u64, PathBuf)>> {
+    /// Closes the current file and lists all files. The next record starts a new one.
+    fn rotate(&self) -> io::Result<Vec<(u64, PathBuf)>> {
         let mut open = self.open.lock();
         open.file = None;
         files(&self.dir)
     }
 }
 
-/// The oldest first. What isn't named by a number isn't ours.
+/// The spool files, oldest first. Files without a numeric name are ignored.
 fn files(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(dir)? {
@@ -216,63 +220,63 @@ fn files(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     Ok(files)
 }
 
-async fn archive_all(archive: Archive, spool: Arc<Spool>) {
-    let (mut stuck, mut is_told) = (BTreeSet::new(), false);
+async fn upload_loop(archive: Archive, spool: Arc<Spool>) {
+    let (mut stuck, mut is_logged) = (BTreeSet::new(), false);
     while !spool.ended.load(Ordering::Acquire) {
-        spool.more.notified().await;
-        sleep(GATHER).await;
+        spool.wakeup.notified().await;
+        sleep(FLUSH_INTERVAL).await;
         let unwritten = std::mem::take(&mut *spool.unwritten.lock());
-        for notes in unwritten.chunks(TOGETHER as usize) {
-            put(&archive, &spool, notes).await;
-            spool.done(notes.len() as u64);
+        for notes in unwritten.chunks(BATCH_RECORDS as usize) {
+            upload(&archive, &spool, notes).await;
+            spool.release(notes.len() as u64);
         }
-        let read = archive_closed(&archive, &spool, &mut stuck).await;
+        let read = upload_closed_files(&archive, &spool, &mut stuck).await;
         if let Err(error) = &read {
-            if !is_told {
-                tracing::warn!(%error, "notes of chats and deeds can't be read");
+            if !is_logged {
+                tracing::warn!(%error, "cannot list the spooled chat and audit records");
             }
-            spool.more.notify_one();
+            spool.wakeup.notify_one();
         }
-        is_told = read.is_err();
-        spool.tell_lost();
+        is_logged = read.is_err();
+        spool.log_dropped();
     }
 }
 
-/// `stuck`: files that can't be read, or not be removed. They stay until the next start.
-async fn archive_closed(archive: &Archive, spool: &Arc<Spool>, stuck: &mut BTreeSet<u64>) -> io::Result<()> {
-    let closing = spool.clone();
-    for (number, path) in spawn_blocking(move || closing.closed()).await?? {
+/// `stuck` holds the files that could not be read or deleted. They are skipped until the next start.
+async fn upload_closed_files(archive: &Archive, spool: &Arc<Spool>, stuck: &mut BTreeSet<u64>) -> io::Result<()> {
+    let rotating = spool.clone();
+    for (number, path) in spawn_blocking(move || rotating.rotate()).await?? {
         if !stuck.contains(&number)
-            && let Err(error) = archive_file(archive, spool, &path).await
+            && let Err(error) = upload_file(archive, spool, &path).await
         {
-            tracing::warn!(%error, file = %path.display(), "notes of chats and deeds are left where they are");
+            tracing::warn!(%error, file = %path.display(), "cannot read or delete a spool file of chat and audit records; skipping it until the next start");
             stuck.insert(number);
         }
     }
     Ok(())
 }
 
-async fn archive_file(archive: &Archive, spool: &Spool, path: &Path) -> io::Result<()> {
+async fn upload_file(archive: &Archive, spool: &Spool, path: &Path) -> io::Result<()> {
     let text = tokio::fs::read(path).await?;
     let lines = || text.split_inclusive(|byte| *byte == b'\n');
-    // A loss of power may have cut the last line.
+    // A power failure may have truncated the last line.
     let notes: Vec<Note> = lines().filter_map(|line| serde_json::from_slice(line).ok()).collect();
-    put(archive, spool, &notes).await;
+    upload(archive, spool, &notes).await;
     let removed = tokio::fs::remove_file(path).await;
-    let whole = lines().filter(|line| line.ends_with(b"\n")).count() as u64;
-    spool.done(whole);
+    let complete_lines = lines().filter(|line| line.ends_with(b"\n")).count() as u64;
+    spool.release(complete_lines);
     removed
 }
 
-/// Tries until the archive has them. Whatever was written twice is there once.
-async fn put(archive: &Archive, spool: &Spool, notes: &[Note]) {
+/// Retries until the archive accepts the records. Writes are idempotent.
+async fn upload(archive: &Archive, spool: &Spool, notes: &[Note]) {
     let mut tries = 0_u32;
     while !notes.is_empty() && archive.note(notes.to_vec()).await.is_err() {
         tries += 1;
-        if tries.is_multiple_of(TOLD) {
-            spool.tell_lost();
+        if tries.is_multiple_of(WARN_EVERY_RETRIES) {
+            spool.log_dropped();
         }
-        sleep(GATHER).await;
+        sleep(FLUSH_INTERVAL).await;
     }
 }
 
@@ -291,76 +295,76 @@ mod tests {
         }
     }
 
-    async fn kept(archive: &Archive, many: usize) -> Vec<u64> {
+    async fn wait_for_records(archive: &Archive, count: usize) -> Vec<u64> {
         loop {
-            let kept = archive.notes("chat/jar", None, 9).await.unwrap();
-            if kept.len() >= many {
-                return kept.iter().map(|note| note.at_ms).collect();
+            let stored = archive.notes("chat/jar", None, 9).await.unwrap();
+            if stored.len() >= count {
+                return stored.iter().map(|note| note.at_ms).collect();
             }
-            sleep(GATHER).await;
+            sleep(FLUSH_INTERVAL).await;
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_finds_no_room_is_lost_and_nobody_waits() {
+    async fn a_full_backlog_drops_records_without_blocking() {
         let dir = tempfile::tempdir().unwrap();
         let archive = Archive::embedded(&dir.path().join("archive")).unwrap();
-        // What can't be read is in nobody's way.
+        // An unreadable spool entry does not block the others.
         fs::create_dir_all(dir.path().join("notes/0000000001")).unwrap();
         let journal = Journal::start(archive.clone(), &dir.path().join("notes"), 3).unwrap();
-        // Nobody archives them meanwhile: there is one thread for that.
+        // The runtime has one thread, so nothing is uploaded during this loop.
         for n in 1..=5 {
             journal.note(note(n));
         }
-        assert_eq!(journal.0.as_ref().unwrap().spool.lost.load(Ordering::Relaxed), 2);
-        assert_eq!(kept(&archive, 3).await, [3, 2, 1]);
+        assert_eq!(journal.0.as_ref().unwrap().spool.dropped.load(Ordering::Relaxed), 2);
+        assert_eq!(wait_for_records(&archive, 3).await, [3, 2, 1]);
         Journal::default().note(note(1));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_can_t_be_written_down_is_archived_all_the_same() {
+    async fn records_are_archived_when_the_spool_is_unwritable() {
         let dir = tempfile::tempdir().unwrap();
-        let folder = dir.path().join("notes");
+        let spool_dir = dir.path().join("notes");
         let archive = Archive::embedded(&dir.path().join("archive")).unwrap();
-        let journal = Journal::start(archive.clone(), &folder, 9).unwrap();
-        fs::remove_dir(&folder).unwrap();
+        let journal = Journal::start(archive.clone(), &spool_dir, 9).unwrap();
+        fs::remove_dir(&spool_dir).unwrap();
         journal.note(note(1));
-        assert_eq!(kept(&archive, 1).await, [1]);
+        assert_eq!(wait_for_records(&archive, 1).await, [1]);
     }
 
     #[test]
-    fn what_was_noted_outlives_its_process() {
+    fn spooled_records_survive_a_restart() {
         let dir = tempfile::tempdir().unwrap();
-        let folder = dir.path().join("notes");
+        let spool_dir = dir.path().join("notes");
         let archive = Archive::embedded(&dir.path().join("archive")).unwrap();
         let runtime = || {
             let mut builder = tokio::runtime::Builder::new_current_thread();
             builder.enable_time().start_paused(true).build().unwrap()
         };
-        // This one's runtime never gets to archiving anything.
+        // This runtime is dropped before it uploads anything.
         let dying = runtime();
-        let journal = dying.block_on(async { Journal::start(archive.clone(), &folder, 9).unwrap() });
+        let journal = dying.block_on(async { Journal::start(archive.clone(), &spool_dir, 9).unwrap() });
         journal.note(note(1));
         journal.note(note(2));
         let written = || {
             let read = |(_, path): &(u64, PathBuf)| fs::read_to_string(path).unwrap();
-            files(&folder).unwrap().iter().map(read).collect::<String>()
+            files(&spool_dir).unwrap().iter().map(read).collect::<String>()
         };
         while written().lines().count() < 2 {
             std::thread::yield_now();
         }
         drop(dying);
-        // And its power went while it wrote.
-        let (_, last) = files(&folder).unwrap().pop().unwrap();
+        // Simulate a power failure in the middle of a line.
+        let (_, last) = files(&spool_dir).unwrap().pop().unwrap();
         let mut last = File::options().append(true).open(last).unwrap();
         last.write_all(br#"{"list":"chat/j"#).unwrap();
         runtime().block_on(async {
-            let journal = Journal::start(archive.clone(), &folder, 9).unwrap();
+            let journal = Journal::start(archive.clone(), &spool_dir, 9).unwrap();
             journal.note(note(3));
-            assert_eq!(kept(&archive, 3).await, [3, 2, 1]);
+            assert_eq!(wait_for_records(&archive, 3).await, [3, 2, 1]);
             let spool = journal.0.as_ref().unwrap().spool.clone();
-            while spool.waiting.load(Ordering::Relaxed) > 0 {
-                sleep(GATHER).await;
+            while spool.pending.load(Ordering::Relaxed) > 0 {
+                sleep(FLUSH_INTERVAL).await;
             }
             assert_eq!(written(), "");
         });

@@ -1,23 +1,24 @@
-//! What becomes of an auction in the archive, as values: from what is known of it and what its shard has now to what is written.
+//! The archive's projection: a pure function from an auction's stored summary and its current shard state to the rows
+//! to write and delete.
 
 use crate::{Note, terms};
 use serde::{Deserialize, Serialize};
 use std::{borrow::Cow, collections::BTreeSet, ops::RangeInclusive};
 
-/// Where in its life an auction is; what isn't shown to everybody isn't archived.
+/// The phase of an archived auction. Drafts are private and are not archived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Phase {
-    /// To begin.
+    /// Not started yet.
     Scheduled,
-    /// Counting down, or paused.
+    /// Counting down or paused.
     Live,
-    /// Over.
+    /// Closed, with any outcome.
     Closed,
 }
 
 impl Phase {
-    /// Its list.
+    /// The name of this phase's list.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -28,143 +29,146 @@ impl Phase {
     }
 }
 
-/// What an auction is judged by in a search. It stands in each of its rows, so that those that aren't meant need not be read.
+/// The fields that a search filters on. They are copied into every list row, so filtering needs no further read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Told<'a> {
-    /// What it is called, in `small` letters.
+    /// The title, lowercased by [`crate::small`].
     #[serde(borrow)]
     pub title: Cow<'a, str>,
-    /// Who sells.
+    /// The seller's user id.
     #[serde(borrow)]
     pub seller: Cow<'a, str>,
-    /// ISO 4217.
+    /// ISO 4217 currency code.
     #[serde(borrow)]
     pub currency: Cow<'a, str>,
-    /// Its last price. None: it isn't over, and its shard knows more.
+    /// The final price. `None` while the auction is open, when its shard has the current price.
     pub price: Option<u64>,
 }
 
-/// What became of a sale, as its shard has it.
+/// The order of a sold auction, as read from its shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deal {
-    /// To whom it is offered, or was last.
+    /// The buyer to whom the item is, or was last, offered.
     pub to: String,
-    /// When it last changed, unix ms; 0: nobody has asked anything of it yet.
+    /// Time of the last change in Unix milliseconds, or 0 if there was none.
     pub changed_ms: u64,
-    /// What is shown of it, as JSON.
+    /// The order's public JSON.
     pub body: String,
 }
 
-/// An auction as its shard has it.
+/// An auction's current state, as read from its shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// Its id.
+    /// Auction id.
     pub auction: String,
     /// Version of its definition.
     pub version: u32,
-    /// Events so far.
+    /// Sequence number of the latest event.
     pub seq: u64,
-    /// Where in its life.
+    /// Current phase.
     pub phase: Phase,
-    /// What it is called.
+    /// Title.
     pub title: String,
-    /// Who sells.
+    /// The seller's user id.
     pub seller: String,
-    /// ISO 4217.
+    /// ISO 4217 currency code.
     pub currency: String,
-    /// Its price by now, minor units.
+    /// Current price in minor units.
     pub price: u64,
-    /// When it is to begin, unix ms.
+    /// Scheduled start in Unix milliseconds.
     pub start_ms: Option<u64>,
-    /// The newest event's moment on the shard's own clock, ms.
+    /// Shard time of the latest event.
     pub ct: u64,
-    /// When it began or was called off, if that is among `events`: unix ms, and the same on the shard's clock.
+    /// Unix time and shard time (ms) of the start or cancellation, if that event is in `events`.
     pub told_ms: Option<(u64, u64)>,
-    /// How long the shard's clock stood, by these events, ms.
+    /// Total length of the clock stalls in `events`.
     pub held_ms: u64,
-    /// What is shown of it, as JSON.
+    /// The auction's public JSON.
     pub body: String,
-    /// Everybody who bid, once it is over; later it may be empty.
+    /// All bidders, once the auction is closed. May be empty on later reads.
     pub bidders: BTreeSet<String>,
-    /// Events that the archive doesn't have: `(seq, JSON)`.
+    /// The events that the archive lacks, as `(seq, JSON)`.
     pub events: Vec<(u64, String)>,
-    /// If it was sold.
+    /// The order, if the item was sold.
     pub deal: Option<Deal>,
 }
 
-/// What the archive knows of an auction.
+/// An auction's stored summary, from which the next write is derived. The field names are part of the stored format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Card {
-    /// Its id.
+    /// Auction id.
     pub auction: String,
     /// Version of its definition.
     pub version: u32,
-    /// Events that are here.
+    /// Sequence number of the latest archived event.
     pub seq: u64,
-    /// Where in its life.
+    /// Current phase.
     pub phase: Phase,
-    /// What it is called.
+    /// Title.
     pub title: String,
-    /// Who sells.
+    /// The seller's user id.
     pub seller: String,
-    /// By which time most lists have it, unix ms.
+    /// The time by which most lists sort it, in Unix milliseconds.
     pub at_ms: u64,
-    /// When it ended, unix ms.
+    /// Closing time in Unix milliseconds.
     pub over_ms: Option<u64>,
-    /// What makes wall time of the shard's stamps, for this auction, after its newest event here.
+    /// The offset that converts this auction's shard time to Unix time, as of its latest archived event.
     pub epoch_ms: Option<u64>,
-    /// Of its sale: when it last changed, and all to whom it was ever offered.
+    /// When its order last changed, and every buyer it was ever offered to.
     pub dealt: Option<(u64, BTreeSet<String>)>,
 }
 
-/// What is written of one auction.
+/// The changes to apply for one auction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
-    /// What is known then.
+    /// The new summary.
     pub card: Card,
-    /// `Told`, as JSON.
+    /// The search fields ([`Told`]) as JSON.
     pub told: String,
-    /// What is shown of it, if it is over.
+    /// The auction's public JSON, if it is closed.
     pub body: Option<String>,
-    /// Where it is listed anew: list and time.
+    /// List rows to write, as (list, time).
     pub put: Vec<(String, u64)>,
-    /// Where it isn't any more.
+    /// List rows to delete.
     pub drop: Vec<(String, u64)>,
-    /// Events, as `(seq, JSON)`.
+    /// New events, as `(seq, JSON)`.
     pub events: Vec<(u64, String)>,
-    /// Its order, in the lists of those whom it concerns.
+    /// The order's record for each list it belongs in.
     pub notes: Vec<Note>,
 }
 
 impl Write {
-    /// Grows with the auction: of two writers whoever has the larger one knows more.
+    /// A version that increases with every change to the auction. Of two conflicting writes, the higher one wins.
     #[must_use]
     pub fn order(&self) -> u64 {
-        // A definition isn't changed any more once there are events, and an order not before they end.
+        // The sum is monotonic: the definition is final before the first event, and the order changes only after the
+        // last.
         let dealt = self.card.dealt.as_ref().map_or(0, |(changed_ms, _)| *changed_ms);
         (u64::from(self.card.version) << 40) + self.card.seq + 1 + dealt
     }
 }
 
-/// The lists of auctions that are over and went for such prices: one for each number of digits. So an auction costs one row more, and the few that
-/// are dear lie apart from the many that are cheap.
+/// The lists of closed auctions that cover a price range. There is one list per order of magnitude, which costs one row
+/// per auction and separates the few expensive items from the many cheap ones.
 pub fn priced(currency: &str, prices: RangeInclusive<u64>) -> impl Iterator<Item = String> {
     let zeros = |price: &u64| price.checked_ilog10().unwrap_or_default();
     let lists = zeros(prices.start())..=zeros(prices.end());
     lists.map(move |zeros| format!("price/{currency}/{zeros}"))
 }
 
-/// Where an auction that is known like this is listed.
-fn lists(card: &Card) -> BTreeSet<(String, u64)> {
-    let words = terms::words(&card.title).into_iter().map(|word| format!("word/{word}"));
+/// The time, seller, word and phase lists that this summary belongs in, as (list, time).
+fn list_rows(card: &Card) -> BTreeSet<(String, u64)> {
+    let words = terms::index_terms(&card.title)
+        .into_iter()
+        .map(|word| format!("word/{word}"));
     let own = ["all".to_owned(), format!("seller/{}", card.seller)];
-    let by_beginning = own.into_iter().chain(words).map(|list| (list, card.at_ms));
+    let by_start = own.into_iter().chain(words).map(|list| (list, card.at_ms));
     let phase = (card.phase.word().to_owned(), card.over_ms.unwrap_or(card.at_ms));
-    by_beginning.chain([phase]).collect()
+    by_start.chain([phase]).collect()
 }
 
-/// When an auction was what, unix ms. All archives say the same, whenever they hear of it: its first event says when that was. (By logs of older
-/// builds it doesn't; then it is when it was heard of.)
+/// An auction's times in Unix milliseconds. They derive from its first event, so all archives agree whenever they
+/// process it. Logs of older builds lack that timestamp, and then the time of archiving is used.
 struct Times {
     at_ms: u64,
     over_ms: Option<u64>,
@@ -172,20 +176,20 @@ struct Times {
 }
 
 impl Times {
-    fn of(known: Option<&Card>, seen: &Seen, now_ms: u64) -> Times {
-        let began = seen.told_ms.map(|(at_ms, ct)| at_ms.saturating_sub(ct));
-        let epoch_ms = known.and_then(|card| card.epoch_ms).or(began);
+    fn derive(stored: Option<&Card>, current: &Seen, now_ms: u64) -> Times {
+        let began = current.told_ms.map(|(at_ms, ct)| at_ms.saturating_sub(ct));
+        let epoch_ms = stored.and_then(|card| card.epoch_ms).or(began);
         let epoch_ms = match epoch_ms {
-            Some(epoch_ms) => Some(epoch_ms + seen.held_ms),
-            None => (seen.seq > 0).then(|| now_ms.saturating_sub(seen.ct)),
+            Some(epoch_ms) => Some(epoch_ms + current.held_ms),
+            None => (current.seq > 0).then(|| now_ms.saturating_sub(current.ct)),
         };
-        let ended_ms = || epoch_ms.map_or(now_ms, |epoch| epoch + seen.ct);
-        let known_over = known.and_then(|card| card.over_ms);
-        let over_ms = (seen.phase == Phase::Closed).then(|| known_over.unwrap_or_else(ended_ms));
-        let told_ms = seen.told_ms.map(|(at_ms, _)| at_ms);
-        let listed_ms = told_ms.or(known.map(|card| card.at_ms)).or(over_ms);
-        let at_ms = if seen.phase == Phase::Scheduled {
-            seen.start_ms
+        let ended_ms = || epoch_ms.map_or(now_ms, |epoch| epoch + current.ct);
+        let stored_over_ms = stored.and_then(|card| card.over_ms);
+        let over_ms = (current.phase == Phase::Closed).then(|| stored_over_ms.unwrap_or_else(ended_ms));
+        let told_ms = current.told_ms.map(|(at_ms, _)| at_ms);
+        let listed_ms = told_ms.or(stored.map(|card| card.at_ms)).or(over_ms);
+        let at_ms = if current.phase == Phase::Scheduled {
+            current.start_ms
         } else {
             listed_ms
         };
@@ -197,74 +201,78 @@ impl Times {
     }
 }
 
-/// What is to be written of an auction, if anything. `now_ms`: wall time.
+/// Computes the write that brings the archive from `stored` to `current`, or `None` if nothing changed. `now_ms` is
+/// Unix time.
 #[must_use]
-pub fn fold(known: Option<&Card>, seen: Seen, now_ms: u64) -> Option<Write> {
-    let is_same =
-        known.is_some_and(|card| (card.version, card.seq, card.phase) == (seen.version, seen.seq, seen.phase));
-    let dealt = known.and_then(|card| card.dealt.as_ref());
-    // A shard forgets orders in the end: what it says of them then is older.
-    let is_news = |deal: &Deal| dealt.is_none_or(|(changed_ms, _)| *changed_ms < deal.changed_ms);
+pub fn fold(stored: Option<&Card>, current: Seen, now_ms: u64) -> Option<Write> {
+    let is_unchanged = stored
+        .is_some_and(|card| (card.version, card.seq, card.phase) == (current.version, current.seq, current.phase));
+    let dealt = stored.and_then(|card| card.dealt.as_ref());
+    // A shard eventually forgets an order's changes and then reports an older state, which must not overwrite ours.
+    let is_newer = |deal: &Deal| dealt.is_none_or(|(changed_ms, _)| *changed_ms < deal.changed_ms);
     let Times {
         at_ms,
         over_ms,
         epoch_ms,
-    } = Times::of(known, &seen, now_ms);
-    let deal = seen.deal.filter(is_news);
-    if is_same && deal.is_none() {
+    } = Times::derive(stored, &current, now_ms);
+    let deal = current.deal.filter(is_newer);
+    if is_unchanged && deal.is_none() {
         return None;
     }
     let mut card = Card {
-        auction: seen.auction,
-        version: seen.version,
-        seq: seen.seq,
-        phase: seen.phase,
-        title: seen.title,
-        seller: seen.seller,
+        auction: current.auction,
+        version: current.version,
+        seq: current.seq,
+        phase: current.phase,
+        title: current.title,
+        seller: current.seller,
         at_ms,
         over_ms,
         epoch_ms,
         dealt: dealt.cloned(),
     };
-    let notes = deal.map_or_else(Vec::new, |deal| orders(&mut card, deal));
-    // What it went for changes no more: nothing is ever dropped there.
-    let by_price = over_ms.filter(|_| !is_same).and_then(|over_ms| {
-        let list = priced(&seen.currency, seen.price..=seen.price).next()?;
+    let notes = deal.map_or_else(Vec::new, |deal| order_records(&mut card, deal));
+    // The final price never changes, so price rows are never deleted.
+    let by_price = over_ms.filter(|_| !is_unchanged).and_then(|over_ms| {
+        let list = priced(&current.currency, current.price..=current.price).next()?;
         Some((list, over_ms))
     });
     let told = Told {
         title: terms::small(&card.title).into(),
         seller: card.seller.as_str().into(),
-        currency: seen.currency.into(),
-        price: over_ms.map(|_| seen.price),
+        currency: current.currency.into(),
+        price: over_ms.map(|_| current.price),
     };
     let told = serde_json::to_string(&told).unwrap_or_default();
-    let (now, mut before) = (lists(&card), known.map(lists).unwrap_or_default());
-    if over_ms.is_some() && !is_same {
-        // A write that broke off may have listed it there, and no card tells of it.
+    let (now, mut before) = (list_rows(&card), stored.map(list_rows).unwrap_or_default());
+    if over_ms.is_some() && !is_unchanged {
+        // An interrupted write may have added this row without storing the summary.
         before.insert((Phase::Live.word().to_owned(), at_ms));
     }
-    let is_told = is_same || over_ms.is_none() && known.is_some_and(|known| known.version == card.version);
-    let put = now.iter().filter(|place| !(is_told && before.contains(*place)));
-    let bidders = seen.bidders.iter().filter(|_| !is_same);
+    let rows_are_current =
+        is_unchanged || over_ms.is_none() && stored.is_some_and(|stored| stored.version == card.version);
+    let put = now
+        .iter()
+        .filter(|place| !(rows_are_current && before.contains(*place)));
+    let bidders = current.bidders.iter().filter(|_| !is_unchanged);
     let bidders = bidders.filter_map(|bidder| Some((format!("bidder/{bidder}"), over_ms?)));
     Some(Write {
         put: put.cloned().chain(bidders).chain(by_price).collect(),
         drop: before.difference(&now).cloned().collect(),
         told,
-        body: over_ms.map(|_| seen.body),
-        events: seen.events,
+        body: over_ms.map(|_| current.body),
+        events: current.events,
         notes,
         card,
     })
 }
 
-/// An order as its seller, operators and everybody to whom it was ever offered find it.
-fn orders(card: &mut Card, deal: Deal) -> Vec<Note> {
+/// The order's records for the lists of its seller, every buyer it was offered to, and operators. Updates the summary.
+fn order_records(card: &mut Card, deal: Deal) -> Vec<Note> {
     let (changed_ms, to) = card.dealt.get_or_insert_default();
     *changed_ms = deal.changed_ms;
     to.insert(deal.to);
-    let people = to.iter().chain([&card.seller]).map(|person| format!("orders/{person}"));
+    let user_lists = to.iter().chain([&card.seller]).map(|user| format!("orders/{user}"));
     let note = |list| Note {
         list,
         at_ms: card.over_ms.unwrap_or(card.at_ms),
@@ -272,7 +280,7 @@ fn orders(card: &mut Card, deal: Deal) -> Vec<Note> {
         order: deal.changed_ms + 1,
         body: deal.body.clone(),
     };
-    people.chain(["orders".to_owned()]).map(note).collect()
+    user_lists.chain(["orders".to_owned()]).map(note).collect()
 }
 
 #[cfg(test)]
@@ -280,7 +288,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    fn seen(phase: Phase, seq: u64, ct: u64) -> Seen {
+    fn state(phase: Phase, seq: u64, ct: u64) -> Seen {
         Seen {
             auction: "a1".into(),
             version: 1,
@@ -301,49 +309,50 @@ mod tests {
         }
     }
 
-    fn places(places: &[(String, u64)]) -> Vec<(&str, u64)> {
-        let all = places.iter().map(|(list, at)| (list.as_str(), *at));
+    fn sorted_rows(rows: &[(String, u64)]) -> Vec<(&str, u64)> {
+        let all = rows.iter().map(|(list, at)| (list.as_str(), *at));
         let mut all: Vec<_> = all.filter(|(list, _)| !list.starts_with("word/")).collect();
         all.sort_unstable();
         all
     }
 
     #[test]
-    fn an_auction_goes_from_list_to_list() {
-        let first = fold(None, seen(Phase::Scheduled, 0, 0), 1_000).unwrap();
+    fn an_auction_moves_between_lists_with_its_phase() {
+        let first = fold(None, state(Phase::Scheduled, 0, 0), 1_000).unwrap();
         let everywhere = [("all", 5_000), ("scheduled", 5_000), ("seller/sue", 5_000)];
-        assert_eq!((places(&first.put), &first.drop), (everywhere.to_vec(), &vec![]));
+        assert_eq!((sorted_rows(&first.put), &first.drop), (everywhere.to_vec(), &vec![]));
 
-        // On time: it only changes from one list to the other. Whenever it is heard of, it is listed by what its first event says.
+        // A punctual start only moves it between phase lists. The first event determines its time, whenever it is
+        // archived.
         let begun = |told_ms| Seen {
             told_ms: Some((told_ms, 700)),
-            ..seen(Phase::Live, 1, 700)
+            ..state(Phase::Live, 1, 700)
         };
         let live = fold(Some(&first.card), begun(5_000), 77_777).unwrap();
-        assert_eq!(places(&live.put), [("live", 5_000)]);
-        assert_eq!(places(&live.drop), [("scheduled", 5_000)]);
+        assert_eq!(sorted_rows(&live.put), [("live", 5_000)]);
+        assert_eq!(sorted_rows(&live.drop), [("scheduled", 5_000)]);
         let late = fold(Some(&first.card), begun(99_000), 111_111).unwrap();
         assert_eq!(
-            places(&late.put),
+            sorted_rows(&late.put),
             [("all", 99_000), ("live", 99_000), ("seller/sue", 99_000)]
         );
 
         // A bid changes no list.
-        let bid = fold(Some(&live.card), seen(Phase::Live, 2, 800), 6_100).unwrap();
+        let bid = fold(Some(&live.card), state(Phase::Live, 2, 800), 6_100).unwrap();
         assert_eq!((&bid.put, &bid.drop, &bid.body), (&vec![], &vec![], &None));
         assert_eq!(
-            fold(Some(&bid.card), seen(Phase::Live, 2, 800), 9_999),
+            fold(Some(&bid.card), state(Phase::Live, 2, 800), 9_999),
             None,
             "nothing new"
         );
 
-        // Archived late: it ended when it ended.
+        // Archiving late does not change the closing time.
         let end = Seen {
             bidders: ["ann".to_owned()].into(),
             held_ms: 50,
-            ..seen(Phase::Closed, 3, 1_700)
+            ..state(Phase::Closed, 3, 1_700)
         };
-        let over = fold(Some(&bid.card), end.clone(), 99_000).unwrap();
+        let closed = fold(Some(&bid.card), end.clone(), 99_000).unwrap();
         let at = 5_000 + 1_000 + 50;
         let everywhere = [
             ("all", 5_000),
@@ -352,48 +361,55 @@ mod tests {
             ("price/KRW/1", at),
             ("seller/sue", 5_000),
         ];
-        assert_eq!(places(&over.put), everywhere);
-        assert_eq!(places(&over.drop), [("live", 5_000)]);
-        // An archive that is made anew says the same.
+        assert_eq!(sorted_rows(&closed.put), everywhere);
+        assert_eq!(sorted_rows(&closed.drop), [("live", 5_000)]);
+        // A rebuilt archive gets the same rows.
         let told_ms = Some((5_000, 700));
-        let anew = fold(None, Seen { told_ms, ..end }, 222_222).unwrap();
-        assert_eq!(places(&anew.drop), [("live", 5_000)], "by a write that broke off");
-        assert_eq!((places(&anew.put), anew.card), (everywhere.to_vec(), over.card.clone()));
+        let rebuilt = fold(None, Seen { told_ms, ..end }, 222_222).unwrap();
         assert_eq!(
-            over.told,
+            sorted_rows(&rebuilt.drop),
+            [("live", 5_000)],
+            "left by an interrupted write"
+        );
+        assert_eq!(
+            (sorted_rows(&rebuilt.put), rebuilt.card),
+            (everywhere.to_vec(), closed.card.clone())
+        );
+        assert_eq!(
+            closed.told,
             r#"{"title":"tea","seller":"sue","currency":"KRW","price":30}"#
         );
-        assert!([&live, &over].iter().is_sorted_by_key(|write| write.order()) && first.order() < live.order());
+        assert!([&live, &closed].iter().is_sorted_by_key(|write| write.order()) && first.order() < live.order());
     }
 
     #[test]
-    fn prices_lie_in_lists_by_their_digits() {
-        // from | up to | lists
-        for (from, to, wanted) in [
+    fn price_lists_are_split_by_order_of_magnitude() {
+        // Minimum price, maximum price, expected lists.
+        for (from, to, expected) in [
             (0, 9, "price/KRW/0"),
             (10, 99, "price/KRW/1"),
             (99, 1_000, "price/KRW/1 price/KRW/2 price/KRW/3"),
             (10, 9, ""),
         ] {
             let lists: Vec<String> = priced("KRW", from..=to).collect();
-            assert_eq!(lists.join(" "), wanted, "{from}..={to}");
+            assert_eq!(lists.join(" "), expected, "{from}..={to}");
         }
     }
 
     #[test]
-    fn an_order_is_found_by_all_whom_it_ever_concerned() {
+    fn an_order_is_listed_for_every_party_it_ever_had() {
         let sold = |to: &str, changed_ms| Seen {
             deal: Some(Deal {
                 to: to.into(),
                 changed_ms,
                 body: format!("to {to}"),
             }),
-            ..seen(Phase::Closed, 3, 1_700)
+            ..state(Phase::Closed, 3, 1_700)
         };
         let first = fold(None, sold("ann", 0), 9_000).unwrap();
         assert_eq!(fold(Some(&first.card), sold("ann", 0), 9_000), None);
         let next = fold(Some(&first.card), sold("bob", 50), 9_000).unwrap();
-        assert_eq!((&next.put, &next.drop), (&vec![], &vec![]), "the auction is as it was");
+        assert_eq!((&next.put, &next.drop), (&vec![], &vec![]), "the lists are unchanged");
         let lists: Vec<&str> = next.notes.iter().map(|note| note.list.as_str()).collect();
         assert_eq!(lists, ["orders/ann", "orders/bob", "orders/sue", "orders"]);
         assert!(

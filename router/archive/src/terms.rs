@@ -1,88 +1,90 @@
-//! Words: what a title is found by, and what a search asks for.
+//! Title search: the terms under which a title is indexed, and the matching of queries.
 //!
-//! Where words are written apart, a title is found by how each of them begins: `porc` finds porcelain. Korean puts them together, so there
-//! it is found by any two syllables in a row, and by one: `항아리` finds 달항아리.
+//! Words match by prefix, so `porc` finds "porcelain". Korean compounds are written without spaces, so Korean is
+//! indexed by syllable unigrams and bigrams and matches any substring: `항아리` finds 달항아리.
 //!
-//! Each term costs a row of each auction. So there are lists for some lengths of a beginning only: what `porce` asks for is looked for among
-//! those that begin with `porce`, what `porc` asks for among those with `por`. A single letter has no list: nearly all titles would be in it.
+//! Each term costs one row per auction, so only some prefix lengths are indexed (edge n-grams). A query uses the
+//! longest that fits and filters the results: `porce` scans the list `porce`, and `porc` scans `por`. Single letters
+//! are not indexed, since they would match nearly every title.
 
 use std::collections::BTreeSet;
 
-/// Words of a title that it is found by, and of a search that are looked for.
+/// Only this many words of a title or query are used.
 const WORDS_MAX: usize = 24;
-/// Letters that lists of beginnings have.
-const BEGINNINGS: [usize; 4] = [2, 3, 5, 8];
+/// The indexed prefix lengths, in characters.
+const PREFIX_LENGTHS: [usize; 4] = [2, 3, 5, 8];
 
 fn is_korean(letter: char) -> bool {
     matches!(letter, '가'..='힣')
 }
 
-/// In small letters, each by itself: a word's end changes none, so that what begins a word is found in it.
+/// Lowercases each character independently. Unlike `str::to_lowercase` it has no word-final forms, so a lowercased
+/// prefix is still a prefix.
 #[must_use]
 pub fn small(text: &str) -> String {
     text.chars().flat_map(char::to_lowercase).collect()
 }
 
-/// Runs of letters and digits in small letters, Korean apart from others.
-fn runs(text: &str) -> Vec<String> {
-    let mut runs: Vec<String> = Vec::new();
+/// Splits text into lowercase alphanumeric tokens, also breaking between Korean and other scripts.
+fn tokenize(text: &str) -> Vec<String> {
+    let mut tokens: Vec<String> = Vec::new();
     let mut last = None;
     for letter in small(text).chars() {
         let kind = letter.is_alphanumeric().then(|| is_korean(letter));
         if kind.is_some() {
-            match runs.last_mut().filter(|_| kind == last) {
-                Some(run) => run.push(letter),
-                None => runs.push(letter.into()),
+            match tokens.last_mut().filter(|_| kind == last) {
+                Some(token) => token.push(letter),
+                None => tokens.push(letter.into()),
             }
         }
         last = kind;
     }
-    runs.truncate(WORDS_MAX);
-    runs
+    tokens.truncate(WORDS_MAX);
+    tokens
 }
 
-/// All that a title is found by.
-pub(crate) fn words(title: &str) -> BTreeSet<String> {
-    let mut words = BTreeSet::new();
-    for run in runs(title) {
-        let letters: Vec<char> = run.chars().collect();
-        if run.starts_with(is_korean) {
-            words.extend(letters.iter().map(char::to_string));
-            words.extend(letters.windows(2).map(|two| two.iter().collect()));
+/// The terms under which a title is indexed.
+pub(crate) fn index_terms(title: &str) -> BTreeSet<String> {
+    let mut indexed = BTreeSet::new();
+    for token in tokenize(title) {
+        let letters: Vec<char> = token.chars().collect();
+        if token.starts_with(is_korean) {
+            indexed.extend(letters.iter().map(char::to_string));
+            indexed.extend(letters.windows(2).map(|bigram| bigram.iter().collect()));
         } else {
-            let fit = BEGINNINGS.iter().filter_map(|many| letters.get(..*many));
-            words.extend(fit.map(|letters| letters.iter().collect::<String>()));
+            let prefixes = PREFIX_LENGTHS.iter().filter_map(|length| letters.get(..*length));
+            indexed.extend(prefixes.map(|letters| letters.iter().collect::<String>()));
         }
     }
-    words
+    indexed
 }
 
-/// What a search asks for.
+/// A tokenised search query.
 pub struct Sought(Vec<String>);
 
 impl Sought {
-    /// Of what somebody typed.
+    /// Parses the text that a user typed.
     #[must_use]
     pub fn of(text: &str) -> Sought {
-        Sought(runs(text))
+        Sought(tokenize(text))
     }
 
-    /// The terms that have lists, the most telling first: auctions that are meant are in the list of each.
+    /// The index terms to look up, most selective first. A matching auction is in the list of every term.
     #[must_use]
     pub fn terms(&self) -> Vec<String> {
         let mut terms: Vec<String> = Vec::new();
-        for run in &self.0 {
-            let letters: Vec<char> = run.chars().collect();
-            if run.starts_with(is_korean) && letters.len() > 1 {
-                terms.extend(letters.windows(2).map(|two| two.iter().collect()));
-            } else if run.starts_with(is_korean) {
-                terms.push(run.clone());
+        for token in &self.0 {
+            let letters: Vec<char> = token.chars().collect();
+            if token.starts_with(is_korean) && letters.len() > 1 {
+                terms.extend(letters.windows(2).map(|bigram| bigram.iter().collect()));
+            } else if token.starts_with(is_korean) {
+                terms.push(token.clone());
             } else {
-                let longest = BEGINNINGS.iter().rev().find_map(|many| letters.get(..*many));
+                let longest = PREFIX_LENGTHS.iter().rev().find_map(|length| letters.get(..*length));
                 terms.extend(longest.map(|letters| letters.iter().collect::<String>()));
             }
         }
-        // Two syllables say as much as some six letters.
+        // Two Korean syllables are about as selective as six letters.
         let weight = |term: &String| {
             term.chars()
                 .map(|letter| if is_korean(letter) { 3 } else { 1 })
@@ -93,31 +95,32 @@ impl Sought {
         terms
     }
 
-    /// Whether it asks for one word at most: then most of that word's list is meant.
+    /// Whether the query has at most one token, so that most of its term's list matches.
     #[must_use]
     pub fn is_simple(&self) -> bool {
         self.0.len() < 2
     }
 
-    /// Whether a text that has a title in it, be it JSON, is worth a closer look: hundreds are looked at for a page, and most aren't meant.
+    /// A cheap prefilter on any text that contains the title, such as its JSON row. A page scans hundreds of rows, and
+    /// most do not match.
     #[must_use]
     pub fn may_be_in(&self, text: &str) -> bool {
-        self.0.iter().all(|run| text.contains(run.as_str()))
+        self.0.iter().all(|token| text.contains(token.as_str()))
     }
 
-    /// Whether a title, in `small` letters, has all that is asked for.
+    /// Whether a title, lowercased by [`small`], matches every token.
     #[must_use]
     pub fn is_in(&self, title: &str) -> bool {
         if self.0.is_empty() {
             return true;
         }
-        let title = runs(title);
-        self.0.iter().all(|run| {
+        let title = tokenize(title);
+        self.0.iter().all(|token| {
             title.iter().any(|word| {
-                if run.starts_with(is_korean) {
-                    word.contains(run.as_str())
+                if token.starts_with(is_korean) {
+                    word.contains(token.as_str())
                 } else {
-                    word.starts_with(run.as_str())
+                    word.starts_with(token.as_str())
                 }
             })
         })
@@ -128,16 +131,16 @@ impl Sought {
 mod tests {
     use super::*;
 
-    /// title | search | found
+    /// Checks that matching, the prefilter and the index terms agree.
     #[track_caller]
     fn check(title: &str, search: &str, found: bool) {
-        let sought = Sought::of(search);
-        assert_eq!(sought.is_in(&small(title)), found, "{search:?} in {title:?}");
-        let told = serde_json::Value::from(small(title)).to_string();
-        assert!(sought.may_be_in(&told) || !found, "{search:?} in {told}");
-        let words = words(title);
-        let by_lists = sought.terms().iter().all(|term| words.contains(term));
-        assert!(by_lists || !found, "{search:?} in {title:?}: no list has it");
+        let query = Sought::of(search);
+        assert_eq!(query.is_in(&small(title)), found, "{search:?} in {title:?}");
+        let json = serde_json::Value::from(small(title)).to_string();
+        assert!(query.may_be_in(&json) || !found, "{search:?} in {json}");
+        let indexed = index_terms(title);
+        let in_index = query.terms().iter().all(|term| indexed.contains(term));
+        assert!(in_index || !found, "{search:?} in {title:?}: a term is not indexed");
     }
 
     #[test]
@@ -166,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn the_most_telling_term_comes_first() {
+    fn the_most_selective_term_comes_first() {
         assert_eq!(Sought::of("a 항아리 jars").terms(), ["항아", "아리", "jar"]);
         assert!(Sought::of("· - ! x").terms().is_empty());
     }

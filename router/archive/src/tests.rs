@@ -1,4 +1,4 @@
-//! Both kinds of archive answer alike: a folder, and a real Cassandra of one node and of three.
+//! One conformance suite for both backends, embedded and a real three-node Cassandra, plus tests specific to each.
 
 #![allow(clippy::unwrap_used)]
 
@@ -13,7 +13,7 @@ use std::{
 #[path = "../../../.ci/services/service.rs"]
 mod service;
 
-fn seen(auction: &str, phase: Phase, events: std::ops::RangeInclusive<u64>) -> Seen {
+fn state(auction: &str, phase: Phase, events: std::ops::RangeInclusive<u64>) -> Seen {
     let seq = *events.end();
     Seen {
         auction: auction.into(),
@@ -47,18 +47,18 @@ async fn names(archive: &Archive, list: &str, after: Option<Place>, limit: usize
     found.into_iter().map(|entry| entry.place().1).collect()
 }
 
-/// Some hundred auctions from their beginning to their end, some of it twice and out of order.
+/// Archives 120 auctions from start to close, with some writes repeated and out of order, and checks every query.
 async fn check(archive: &Archive) {
     const DAY_MS: u64 = 86_400_000;
     let mut first = Vec::new();
     for n in 0..120_u64 {
         let id = format!("a{n:03}");
-        let live = fold(None, seen(&id, Phase::Live, 1..=2), n * DAY_MS + 1_000).unwrap();
+        let live = fold(None, state(&id, Phase::Live, 1..=2), n * DAY_MS + 1_000).unwrap();
         first.push(live.clone());
         archive.put(vec![live.clone()]).await.unwrap();
         let end = Seen {
             bidders: [format!("bob{}", n % 3)].into(),
-            ..seen(&id, Phase::Closed, 3..=4)
+            ..state(&id, Phase::Closed, 3..=4)
         };
         if n != 7 {
             archive
@@ -73,7 +73,7 @@ async fn check(archive: &Archive) {
     assert_eq!(names(archive, "price/KRW/2", None, 2).await, ["a119", "a118"]);
     assert_eq!(names(archive, "word/a04", None, 99).await.len(), 10);
     assert_eq!(names(archive, "word/none", None, 9).await.len(), 0);
-    // Page by page, over months, each once.
+    // Pagination across months returns each auction once.
     let (mut all, mut after) = (Vec::new(), None);
     loop {
         let page = archive.list("seller/sue", after.clone(), 7).await.unwrap();
@@ -83,7 +83,7 @@ async fn check(archive: &Archive) {
     }
     let expected: Vec<String> = (0..120).rev().map(|n| format!("a{n:03}")).collect();
     assert_eq!(all, expected);
-    is_whole(archive).await;
+    check_bodies(archive).await;
 
     assert_eq!(archive.card("a001").await.unwrap().unwrap().seq, 4);
     assert_eq!(archive.card("zzz").await.unwrap(), None);
@@ -93,8 +93,8 @@ async fn check(archive: &Archive) {
     );
     assert_eq!(archive.events("a001", 4, 2).await.unwrap(), Vec::<String>::new());
 
-    many_events(archive).await;
-    notes(archive).await;
+    check_many_events(archive).await;
+    check_records(archive).await;
     assert_eq!(archive.offset(3).await.unwrap(), Offset::default());
     let offset = Offset {
         epoch: 5,
@@ -104,30 +104,30 @@ async fn check(archive: &Archive) {
     archive.reach(3, offset).await.unwrap();
     assert_eq!(archive.offset(3).await.unwrap(), offset);
     if archive.is_shared() {
-        // A leader that was deposed writes what it knew: nothing changes.
+        // Stale writes from a deposed leader change nothing.
         archive.put(first).await.unwrap();
         assert_eq!(names(archive, "live", None, 9).await, ["a007", "long"]);
         assert_eq!(archive.card("a001").await.unwrap().unwrap().phase, Phase::Closed);
     }
 }
 
-/// More events than a row, a page or a partition holds.
-async fn many_events(archive: &Archive) {
-    let long = seen("long", Phase::Live, 1..=5_100);
+/// Reads events across row and partition boundaries.
+async fn check_many_events(archive: &Archive) {
+    let long = state("long", Phase::Live, 1..=5_100);
     archive.put(vec![fold(None, long, 1).unwrap()]).await.unwrap();
     let across = archive.events("long", 4_990, 20).await.unwrap();
     assert_eq!((across.len(), across[19].as_str()), (20, "{\"seq\":5010}"));
-    // Whoever knew less writes late, and pieces lie over each other: each event is there once.
+    // A stale writer adds overlapping rows. Each event is still returned once.
     for some in [1..=7, 33..=61] {
-        let late = fold(None, seen("long", Phase::Live, some), 1).unwrap();
+        let late = fold(None, state("long", Phase::Live, some), 1).unwrap();
         archive.put(vec![late]).await.unwrap();
     }
     let whole: Vec<String> = (4..=103).map(|seq| format!("{{\"seq\":{seq}}}")).collect();
     assert_eq!(archive.events("long", 3, 100).await.unwrap(), whole);
 }
 
-/// What is shown of the newest, and by what it is judged.
-async fn is_whole(archive: &Archive) {
+/// Checks the newest auction's search fields and body, twice to cover the cache.
+async fn check_bodies(archive: &Archive) {
     let top = &archive.list("all", None, 1).await.unwrap()[0];
     let told: Told<'_> = serde_json::from_str(&top.told).unwrap();
     assert_eq!((told.title.as_ref(), told.price), ("tea a119", Some(400)));
@@ -140,24 +140,27 @@ async fn is_whole(archive: &Archive) {
     }
 }
 
-/// What was said, with a line that is taken back afterwards; and the orders of what was sold above.
-async fn notes(archive: &Archive) {
-    let said = |n: u64, order, body: &str| Note {
+/// Checks chat records, including one that is deleted later, and the orders of the auctions sold above.
+async fn check_records(archive: &Archive) {
+    let message = |n: u64, order, body: &str| Note {
         list: "chat/a001".into(),
-        // Two in a span.
+        // Two records per bucket.
         at_ms: n * 150_000,
         id: format!("{n:04}"),
         order,
         body: body.into(),
     };
-    let all: Vec<Note> = (1..=130).map(|n| said(n, 1, "hi")).collect();
+    let all: Vec<Note> = (1..=130).map(|n| message(n, 1, "hi")).collect();
     archive.note(all.clone()).await.unwrap();
-    archive.note(vec![said(129, 2, "gone")]).await.unwrap();
+    archive.note(vec![message(129, 2, "gone")]).await.unwrap();
     if archive.is_shared() {
         archive.note(all).await.unwrap();
     }
     let newest = archive.notes("chat/a001", None, 3).await.unwrap();
-    assert_eq!(newest, [said(130, 1, "hi"), said(129, 2, "gone"), said(128, 1, "hi")]);
+    assert_eq!(
+        newest,
+        [message(130, 1, "hi"), message(129, 2, "gone"), message(128, 1, "hi")]
+    );
     let place = Some((newest[2].at_ms, newest[2].id.clone()));
     assert_eq!(archive.notes("chat/a001", place, 200).await.unwrap().len(), 127);
     let orders = archive.notes("orders/bob", None, 2).await.unwrap();
@@ -169,7 +172,7 @@ async fn notes(archive: &Archive) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_folder_keeps_an_archive() {
+async fn embedded_archive_conforms_and_survives_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     check(&Archive::embedded(dir.path()).unwrap()).await;
     let again = Archive::embedded(dir.path()).unwrap();
@@ -178,10 +181,10 @@ async fn a_folder_keeps_an_archive() {
 }
 
 #[tokio::test]
-async fn a_read_that_is_answered_doesn_t_hide_that_writes_fail() {
+async fn a_successful_read_does_not_clear_the_write_warning() {
     let dir = tempfile::tempdir().unwrap();
     let archive = Archive::embedded(dir.path()).unwrap();
-    archive.heard::<()>(Err(failed("no room"))).unwrap_err();
+    archive.track::<()>(Err(failed("disk full"))).unwrap_err();
     archive.list("all", None, 1).await.unwrap();
     archive.bodies(vec!["lot".into()]).await.unwrap();
     archive.card("lot").await.unwrap();
@@ -191,17 +194,17 @@ async fn a_read_that_is_answered_doesn_t_hide_that_writes_fail() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_archive_that_is_back_isn_t_missed_though_nobody_asks() {
+async fn the_probe_clears_a_stale_warning() {
     let dir = tempfile::tempdir().unwrap();
     let archive = Archive::embedded(dir.path()).unwrap();
     tokio::spawn(archive.clone().look_after());
-    // A full disk can be read: that says nothing while somebody's writes keep failing.
+    // A full disk is still readable, so the probe must not clear the warning while writes keep failing.
     for _ in 0..9 {
-        archive.heard::<()>(Err(failed("no room"))).unwrap_err();
-        sleep(UNASKED * 2 / 3).await;
+        archive.track::<()>(Err(failed("disk full"))).unwrap_err();
+        sleep(PROBE_AFTER * 2 / 3).await;
         assert!(archive.ails().is_some());
     }
-    sleep(2 * UNASKED).await;
+    sleep(2 * PROBE_AFTER).await;
     assert_eq!(archive.ails(), None);
 }
 
@@ -222,25 +225,25 @@ async fn cassandra_keeps_an_archive_also_with_one_of_three_nodes_dead() {
     let node = hosts.split(',').next().unwrap();
     create_tables(node, &open("whole")).await;
     check(&open("whole")).await;
-    strangers_are_not_spoken_to(hosts, dir.path()).await;
+    check_untrusted_ca(hosts, dir.path()).await;
     crate::cql::schema::tests::check(node).await;
-    empty_days_are_forgotten(node, &open("whole")).await;
-    lists_are_read_again_once_they_have_changed(node, &open("whole"), &open("whole")).await;
-    who_begins_in_the_middle_has_a_list_read_ahead(node, &open("whole")).await;
+    check_bucket_pruning(node, &open("whole")).await;
+    check_invalidation(node, &open("whole"), &open("whole")).await;
+    check_read_ahead(node, &open("whole")).await;
     let pid = cassandra.pids()["node2"];
     let killed = std::process::Command::new("kill")
         .args(["-9", &pid.to_string()])
         .status()
         .unwrap();
     assert!(killed.success());
-    // The others need a moment to see that it is dead. Until then any question may go to it and end in nothing; an answer is right.
-    let (hurt, until) = (open("whole"), Instant::now() + Duration::from_secs(60));
-    let newest = async || hurt.list("closed", None, 1).await;
-    assert_eq!(&*soon(until, newest).await[0].auction, "a119");
-    let late = fold(None, seen("late", Phase::Closed, 1..=3), 1 << 42).unwrap();
-    soon(until, async || hurt.put(vec![late.clone()]).await).await;
-    assert_eq!(&*soon(until, newest).await[0].auction, "late");
-    let events = soon(until, async || hurt.events("late", 0, 9).await).await;
+    // Until the other nodes detect the failure, any request may time out. Those that succeed must be correct.
+    let (degraded, until) = (open("whole"), Instant::now() + Duration::from_secs(60));
+    let newest = async || degraded.list("closed", None, 1).await;
+    assert_eq!(&*retry_until(until, newest).await[0].auction, "a119");
+    let late = fold(None, state("late", Phase::Closed, 1..=3), 1 << 42).unwrap();
+    retry_until(until, async || degraded.put(vec![late.clone()]).await).await;
+    assert_eq!(&*retry_until(until, newest).await[0].auction, "late");
+    let events = retry_until(until, async || degraded.events("late", 0, 9).await).await;
     assert_eq!(events.len(), 3);
 }
 
@@ -249,7 +252,7 @@ async fn cassandra_keeps_an_archive_also_with_one_of_three_nodes_dead() {
 /// After a schema change, the driver waits only for the nodes that it is connected to. A node that has just started may miss
 /// the connection timeout, and a quorum read then fails there with `INCOMPATIBLE_SCHEMA`. In production the caller retries.
 async fn create_tables(node: &str, archive: &Archive) {
-    soon(Instant::now() + Duration::from_secs(120), async || {
+    retry_until(Instant::now() + Duration::from_secs(120), async || {
         archive.card("none").await
     })
     .await;
@@ -259,17 +262,17 @@ async fn create_tables(node: &str, archive: &Archive) {
     session.build().await.unwrap().await_schema_agreement().await.unwrap();
 }
 
-/// These nodes would answer without TLS, too.
-async fn strangers_are_not_spoken_to(hosts: &str, dir: &Path) {
+/// A client that does not trust the nodes' CA fails, although they also accept plaintext.
+async fn check_untrusted_ca(hosts: &str, dir: &Path) {
     let (other, ca) = (rcgen::generate_simple_self_signed([]).unwrap(), dir.join("other.pem"));
     std::fs::write(&ca, other.cert.pem()).unwrap();
     let archive = Archive::cql(&format!("cql://{hosts}/whole?ca={}", ca.display())).unwrap();
-    let why = archive.card("a001").await.unwrap_err();
-    assert!(why.0.contains("UnknownIssuer"), "{why}");
+    let error = archive.card("a001").await.unwrap_err();
+    assert!(error.0.contains("UnknownIssuer"), "{error}");
 }
 
-/// Whoever looks for what is live finds an empty day of long ago once, and then nobody reads it again.
-async fn empty_days_are_forgotten(node: &str, archive: &Archive) {
+/// The first read of `live` prunes an old, empty bucket from the index.
+async fn check_bucket_pruning(node: &str, archive: &Archive) {
     let session = SessionBuilder::new().known_node(node).build().await.unwrap();
     let mark = "INSERT INTO whole.spans (list, span) VALUES ('live', 400) USING TIMESTAMP 1";
     session.query_unpaged(mark, ()).await.unwrap();
@@ -281,43 +284,43 @@ async fn empty_days_are_forgotten(node: &str, archive: &Archive) {
     assert_eq!(left.rows_num(), 1);
 }
 
-/// A row that is taken away behind the archives' backs shows whether the database is asked.
-async fn lists_are_read_again_once_they_have_changed(node: &str, reader: &Archive, writer: &Archive) {
+/// Deletes a row directly in the database to detect whether a read is served from the cache.
+async fn check_invalidation(node: &str, reader: &Archive, writer: &Archive) {
     let schedule = async |auction: &str, start_ms: u64| {
-        let seen = Seen {
+        let scheduled = Seen {
             seller: "ann".into(),
             start_ms: Some(start_ms),
-            ..seen(auction, Phase::Scheduled, 0..=0)
+            ..state(auction, Phase::Scheduled, 0..=0)
         };
-        writer.put(vec![fold(None, seen, 1).unwrap()]).await.unwrap();
+        writer.put(vec![fold(None, scheduled, 1).unwrap()]).await.unwrap();
     };
-    let finds = async |wanted: &[&str]| {
+    let finds = async |expected: &[&str]| {
         let found = reader.list("seller/ann", None, 9).await?;
         let found: Vec<&str> = found.iter().map(|entry| &*entry.auction).collect();
-        (found == wanted)
+        (found == expected)
             .then_some(())
-            .ok_or_else(|| Failed(format!("{found:?}, not {wanted:?}")))
+            .ok_or_else(|| Failed(format!("{found:?}, not {expected:?}")))
     };
     let until = Instant::now() + Duration::from_secs(30);
-    // In the year 2100: rows so new aren't kept for their age.
+    // A time in 2100, so that the row counts as recent and is not cached for its age.
     let cup_ms = 1_583 * 30 * 86_400_000;
     schedule("cup", cup_ms).await;
-    soon(until, async || finds(&["cup"]).await).await;
+    retry_until(until, async || finds(&["cup"]).await).await;
     let in_order = SessionBuilder::new().timestamp_generator(Arc::new(MonotonicTimestampGenerator::new()));
     let session = in_order.known_node(node).build().await.unwrap();
     let row = "whole.lists WHERE list = 'seller/ann' AND span = 1583 AND part = 0";
-    let kept = session
+    let saved = session
         .query_unpaged(format!("SELECT JSON * FROM {row}"), ())
         .await
         .unwrap();
-    let kept: (String,) = kept.into_rows_result().unwrap().first_row().unwrap();
-    // Until the reader has heard its first news it asks each time.
-    let is_not_asked = async || {
+    let saved: (String,) = saved.into_rows_result().unwrap().first_row().unwrap();
+    // Until its first poll completes, the reader queries the database every time.
+    let is_cached = async || {
         finds(&["cup"]).await?;
         session.query_unpaged(format!("DELETE FROM {row}"), ()).await.unwrap();
         let found = finds(&["cup"]).await;
         session
-            .query_unpaged("INSERT INTO whole.lists JSON ?", &kept)
+            .query_unpaged("INSERT INTO whole.lists JSON ?", &saved)
             .await
             .unwrap();
         if found.is_err() {
@@ -325,14 +328,14 @@ async fn lists_are_read_again_once_they_have_changed(node: &str, reader: &Archiv
         }
         found
     };
-    soon(until, is_not_asked).await;
-    // In a span that the reader has never heard of.
+    retry_until(until, is_cached).await;
+    // This row is in a bucket that the reader has not seen.
     schedule("pot", 1 << 43).await;
-    soon(until, async || finds(&["pot", "cup"]).await).await;
+    retry_until(until, async || finds(&["pot", "cup"]).await).await;
 }
 
-/// Rows that are added behind the archive's back show whether the database is asked.
-async fn who_begins_in_the_middle_has_a_list_read_ahead(node: &str, reader: &Archive) {
+/// Adds rows directly in the database to detect whether a read is served from the cache.
+async fn check_read_ahead(node: &str, reader: &Archive) {
     let session = SessionBuilder::new().known_node(node).build().await.unwrap();
     let mark = "INSERT INTO whole.spans (list, span) VALUES ('word/deep', 0)";
     session.query_unpaged(mark, ()).await.unwrap();
@@ -344,7 +347,7 @@ async fn who_begins_in_the_middle_has_a_list_read_ahead(node: &str, reader: &Arc
     for at_ms in 9_950..10_050 {
         add(at_ms).await;
     }
-    // Each time there is one more at its end, until the reader no longer sees that.
+    // Append one row per read, until the reader is served from the cache and misses it.
     for oldest in (9_000..9_950).rev() {
         add(oldest).await;
         let page = reader.list("word/deep", Some((10_000, String::new())), 2_000).await;
@@ -355,13 +358,13 @@ async fn who_begins_in_the_middle_has_a_list_read_ahead(node: &str, reader: &Arc
             return;
         }
     }
-    panic!("the database is asked each time");
+    panic!("the list was never cached");
 }
 
-/// The first answer that isn't an error.
-async fn soon<T>(until: Instant, ask: impl AsyncFn() -> Result<T, Failed>) -> T {
+/// Retries until the operation succeeds or `until` passes.
+async fn retry_until<T>(until: Instant, operation: impl AsyncFn() -> Result<T, Failed>) -> T {
     loop {
-        match ask().await {
+        match operation().await {
             Ok(answer) => return answer,
             Err(error) => assert!(Instant::now() < until, "{error}"),
         }

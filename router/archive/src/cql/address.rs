@@ -1,7 +1,8 @@
-//! Where a shared archive is: `cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?OPTION[&OPTION]]`, an option `replicas=N` or `ca=FILE`.
+//! Parses the URL of a shared archive: `cql://[USER:PASSWORD@]HOST[:PORT][,HOST…]/KEYSPACE[?OPTION[&OPTION]]`, with the
+//! options `replicas=N` and `ca=FILE`.
 //!
-//! With `ca` it is spoken to by TLS, and never without. There is no default of public authorities: the driver knows nodes by their addresses, so
-//! certificates must name those, and no public authority vouches for a private one.
+//! `ca` makes TLS mandatory. Public CAs are not trusted by default: the driver addresses nodes by IP, so certificates
+//! must name those addresses, and no public CA certifies a private one.
 
 use crate::Failed;
 use rustls::{
@@ -10,19 +11,19 @@ use rustls::{
 };
 use std::{error::Error, sync::Arc};
 
-/// What an address says.
+/// A parsed archive URL.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Where {
+pub(super) struct CqlAddress {
     pub(super) nodes: Vec<String>,
     pub(super) user: Option<(String, String)>,
     pub(super) keyspace: String,
     pub(super) replicas: u32,
-    /// A PEM file of those who vouch for its nodes.
+    /// Path of a PEM file with the CA certificates to trust.
     pub(super) ca: Option<String>,
 }
 
-/// Never with the address in its words: it may have a password.
-pub(super) fn parse(url: &str) -> Option<Where> {
+/// `None` if the URL is invalid. Callers must not put the URL in an error, because it may contain a password.
+pub(super) fn parse(url: &str) -> Option<CqlAddress> {
     let rest = url.strip_prefix("cql://")?;
     let (before, query) = rest.split_once('?').unwrap_or((rest, ""));
     let (hosts, keyspace) = before.rsplit_once('/')?;
@@ -50,7 +51,7 @@ pub(super) fn parse(url: &str) -> Option<Where> {
         && keyspace
             .bytes()
             .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_');
-    (is_name && hosts.split(',').all(|host| !host.is_empty())).then(|| Where {
+    (is_name && hosts.split(',').all(|host| !host.is_empty())).then(|| CqlAddress {
         nodes: hosts.split(',').map(node).collect(),
         user: user.map(|(name, password)| (name.to_owned(), password.to_owned())),
         keyspace: keyspace.to_owned(),
@@ -59,7 +60,7 @@ pub(super) fn parse(url: &str) -> Option<Where> {
     })
 }
 
-/// TLS that believes the authorities in a PEM file, and no others.
+/// A TLS configuration that trusts only the CAs in a PEM file.
 pub(super) fn tls(ca: &str) -> Result<Arc<ClientConfig>, Failed> {
     let config = || -> Result<ClientConfig, Box<dyn Error>> {
         let mut roots = RootCertStore::empty();
@@ -67,13 +68,15 @@ pub(super) fn tls(ca: &str) -> Result<Arc<ClientConfig>, Failed> {
             roots.add(authority?)?;
         }
         if roots.is_empty() {
-            return Err("it has no certificate".into());
+            return Err("the file contains no certificate".into());
         }
         let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
         let builder = builder.with_safe_default_protocol_versions()?;
         Ok(builder.with_root_certificates(roots).with_no_client_auth())
     };
-    config().map(Arc::new).map_err(|why| Failed(format!("ca={ca}: {why}")))
+    config()
+        .map(Arc::new)
+        .map_err(|error| Failed(format!("ca={ca}: {error}")))
 }
 
 #[cfg(test)]
@@ -82,22 +85,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_read_and_wrong_ones_refused() {
-        let told = |nodes: &[&str], user: Option<(&str, &str)>, replicas| Where {
+    fn parses_valid_urls_and_rejects_invalid_ones() {
+        let address = |nodes: &[&str], user: Option<(&str, &str)>, replicas| CqlAddress {
             nodes: nodes.iter().map(|&node| node.to_owned()).collect(),
             user: user.map(|(name, password)| (name.to_owned(), password.to_owned())),
             keyspace: "rushroom".into(),
             replicas,
             ca: None,
         };
-        assert_eq!(parse("cql://a/rushroom"), Some(told(&["a:9042"], None, 3)));
+        assert_eq!(parse("cql://a/rushroom"), Some(address(&["a:9042"], None, 3)));
         let all = "cql://ann:p@ss:1@a:1,b/rushroom?replicas=1";
-        assert_eq!(parse(all), Some(told(&["a:1", "b:9042"], Some(("ann", "p@ss:1")), 1)));
+        assert_eq!(
+            parse(all),
+            Some(address(&["a:1", "b:9042"], Some(("ann", "p@ss:1")), 1))
+        );
         for (query, replicas) in [("ca=/etc/db.pem", 3), ("replicas=2&ca=/etc/db.pem", 2)] {
-            let (ca, plain) = (Some("/etc/db.pem".into()), told(&["a:9042"], None, replicas));
-            assert_eq!(parse(&format!("cql://a/rushroom?{query}")), Some(Where { ca, ..plain }));
+            let (ca, plain) = (Some("/etc/db.pem".into()), address(&["a:9042"], None, replicas));
+            assert_eq!(
+                parse(&format!("cql://a/rushroom?{query}")),
+                Some(CqlAddress { ca, ..plain })
+            );
         }
-        for wrong in [
+        for invalid in [
             "",
             "a/b",
             "cql://a",
@@ -111,19 +120,19 @@ mod tests {
             "cql://a/x?ca=",
             "cql://a/x?replicas=1?ca=db.pem",
         ] {
-            assert_eq!(parse(wrong), None, "{wrong}");
+            assert_eq!(parse(invalid), None, "{invalid}");
         }
     }
 
     #[test]
-    fn a_file_that_names_no_authority_is_refused() {
+    fn rejects_a_ca_file_without_a_valid_certificate() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("db.pem");
-        let rubbish = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
-        for text in [None, Some(""), Some("words"), Some(rubbish)] {
+        let malformed = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+        for text in [None, Some(""), Some("words"), Some(malformed)] {
             text.inspect(|text| std::fs::write(&file, text).unwrap());
-            let why = tls(file.to_str().unwrap()).unwrap_err();
-            assert!(why.0.contains("db.pem"), "{text:?}: {why}");
+            let error = tls(file.to_str().unwrap()).unwrap_err();
+            assert!(error.0.contains("db.pem"), "{text:?}: {error}");
         }
     }
 }

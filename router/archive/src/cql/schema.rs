@@ -1,60 +1,62 @@
-//! The tables, made and changed step by step: `schema.cql` has the steps, and the keyspace remembers which were taken.
+//! Schema migrations. `schema.cql` lists the steps, and the keyspace's `steps` table records those that were applied.
 //!
-//! Nodes that start together may take the same step at once, and one may die before it has written that down. So each step must do no harm when it
-//! is taken again (`IF NOT EXISTS`), and those that were taken are never edited: a keyspace that was made by others says so at once, not by an
-//! error of some query later. What is there isn't made again: a role that may only read and write needs no more then.
+//! Nodes that start together may apply a step concurrently, and a node may die before recording one. Every step must
+//! therefore be idempotent (`IF NOT EXISTS`). Applied steps are never edited, so a foreign keyspace is detected at
+//! startup and not by a later query error. Existing objects are not created again, so a role with only read and write
+//! permissions is enough afterwards.
 
 use crate::{Failed, failed};
 use scylla::client::session::Session;
 use std::collections::BTreeMap;
 
 const STEPS: &str = include_str!("../schema.cql");
-const TAKEN: &str = "CREATE TABLE IF NOT EXISTS steps (step int PRIMARY KEY, statement text)";
+const CREATE_STEPS_TABLE: &str = "CREATE TABLE IF NOT EXISTS steps (step int PRIMARY KEY, statement text)";
 
-/// Uses a keyspace, with all its tables.
+/// Creates the keyspace if necessary, selects it and migrates it.
 pub(super) async fn open(session: &Session, keyspace: &str, replicas: u32) -> Result<(), Failed> {
     if session.get_cluster_state().get_keyspace(keyspace).is_none() {
-        let make = format!(
+        let create = format!(
             "CREATE KEYSPACE IF NOT EXISTS {keyspace} WITH replication = {{'class': 'NetworkTopologyStrategy', 'replication_factor': {replicas}}}"
         );
-        session.query_unpaged(make, ()).await.map_err(failed)?;
+        session.query_unpaged(create, ()).await.map_err(failed)?;
     }
     session.use_keyspace(keyspace, false).await.map_err(failed)?;
     migrate(session, keyspace, &steps()).await
 }
 
-/// The steps, without comments and with single spaces: how they are laid out changes nothing.
+/// The migration steps without comments and with normalised whitespace, so that reformatting does not change them.
 fn steps() -> Vec<String> {
     let code: Vec<&str> = STEPS.lines().filter(|line| !line.starts_with("--")).collect();
-    let plain = |step: &str| step.split_whitespace().collect::<Vec<_>>().join(" ");
-    let steps = code.join("\n").split(';').map(plain).collect::<Vec<_>>();
+    let normalize = |step: &str| step.split_whitespace().collect::<Vec<_>>().join(" ");
+    let steps = code.join("\n").split(';').map(normalize).collect::<Vec<_>>();
     steps.into_iter().filter(|step| !step.is_empty()).collect()
 }
 
-/// Takes the steps that the keyspace in use hasn't taken.
+/// Applies the steps that the current keyspace lacks.
 async fn migrate(session: &Session, keyspace: &str, steps: &[String]) -> Result<(), Failed> {
     let known = session.get_cluster_state();
     let known = known.get_keyspace(keyspace);
-    let is_there = known.is_some_and(|known| known.tables.contains_key("steps"));
-    if !is_there {
-        session.query_unpaged(TAKEN, ()).await.map_err(failed)?;
+    let has_steps_table = known.is_some_and(|known| known.tables.contains_key("steps"));
+    if !has_steps_table {
+        session.query_unpaged(CREATE_STEPS_TABLE, ()).await.map_err(failed)?;
     }
-    let taken = session.query_unpaged("SELECT step, statement FROM steps", ()).await;
-    let taken = taken.map_err(failed)?.into_rows_result().map_err(failed)?;
-    let taken = taken.rows::<(i32, String)>().map_err(failed)?;
-    let taken: BTreeMap<i32, String> = taken.collect::<Result<_, _>>().map_err(failed)?;
+    let applied = session.query_unpaged("SELECT step, statement FROM steps", ()).await;
+    let applied = applied.map_err(failed)?.into_rows_result().map_err(failed)?;
+    let applied = applied.rows::<(i32, String)>().map_err(failed)?;
+    let applied: BTreeMap<i32, String> = applied.collect::<Result<_, _>>().map_err(failed)?;
     for (number, step) in (1..).zip(steps) {
-        match taken.get(&number) {
+        match applied.get(&number) {
             Some(known) if known == step => {}
             Some(_) => {
-                let why =
-                    format!("step {number} of this keyspace's tables was another one: give a keyspace of its own");
-                return Err(Failed(why));
+                let message = format!(
+                    "step {number} of this keyspace's schema differs from this build's: use a dedicated keyspace"
+                );
+                return Err(Failed(message));
             }
             None => {
                 session.query_unpaged(step.as_str(), ()).await.map_err(failed)?;
-                let note = "INSERT INTO steps (step, statement) VALUES (?, ?)";
-                session.query_unpaged(note, (number, step)).await.map_err(failed)?;
+                let record = "INSERT INTO steps (step, statement) VALUES (?, ?)";
+                session.query_unpaged(record, (number, step)).await.map_err(failed)?;
             }
         }
     }
@@ -77,12 +79,12 @@ pub(crate) mod tests {
         );
     }
 
-    /// Beside `tests.rs`, which has the server. `node`: HOST:PORT.
+    /// Tests migrations against the server that the crate's `tests.rs` starts. `node` is HOST:PORT.
     pub(crate) async fn check(node: &str) {
         let session = SessionBuilder::new().known_node(node).build().await.unwrap();
-        let make =
+        let create =
             "CREATE KEYSPACE older WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}";
-        session.query_unpaged(make, ()).await.unwrap();
+        session.query_unpaged(create, ()).await.unwrap();
         session.use_keyspace("older", false).await.unwrap();
         let mut all = steps();
         migrate(&session, "older", &all[..2]).await.unwrap();
@@ -91,7 +93,7 @@ pub(crate) mod tests {
             .await
             .unwrap();
         all.push("ALTER TABLE auctions ADD IF NOT EXISTS shelf text".into());
-        // A newer build takes what is missing; again, and at once with others, it changes nothing.
+        // A newer build applies the missing steps. Repeating that, even concurrently, changes nothing.
         for _ in 0..2 {
             let (one, other) = tokio::join!(migrate(&session, "older", &all), migrate(&session, "older", &all));
             one.and(other).unwrap();
@@ -105,8 +107,8 @@ pub(crate) mod tests {
             .unwrap()
             .first_row::<(String, Option<String>)>()
             .unwrap();
-        assert_eq!(row, ("live".into(), None), "what was there stays");
-        // An older one goes on beside it, and one that thinks otherwise is told.
+        assert_eq!(row, ("live".into(), None), "existing rows are preserved");
+        // An older build still works, and one with a conflicting step is rejected.
         migrate(&session, "older", &all[..2]).await.unwrap();
         all[1] = "CREATE TABLE IF NOT EXISTS lists (list text PRIMARY KEY)".into();
         let refused = migrate(&session, "older", &all).await.unwrap_err();
