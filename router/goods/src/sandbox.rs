@@ -1,0 +1,299 @@
+//! The sandbox for ffmpeg and ffprobe: a single process that sees only the system's binaries and one working directory.
+//!
+//! `bwrap` (bubblewrap) gives it its own namespaces, so it has no network and sees no other process. Only the working
+//! directory is writable. `prlimit` limits memory, CPU time and files. These limits are per process, so the `seccomp`
+//! filter forbids creating more processes. Disk usage is measured from outside. The sandbox dies with its parent.
+//!
+//! Failures are classified by their cause. Memory, CPU time and output size depend on the file, so exceeding them is a
+//! permanent `too_large`. Wall-clock time depends on the machine's load, so a timeout is transient.
+
+mod seccomp;
+
+use crate::Failed;
+use bytes::Bytes;
+use std::{
+    io::{self, Write},
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+    process::{ExitStatus, Stdio},
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
+use tokio::{
+    io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader},
+    process::Command,
+    task, time,
+};
+
+/// Maximum size of one output file.
+const FILE_MAX: u64 = 64 << 20;
+/// Maximum number of open files. Each takes kernel memory, up to 1 MiB for a pipe.
+const OPEN_MAX: u64 = 64;
+/// Most bytes kept of stderr, and of one line of stdout.
+const OUTPUT_BYTES_MAX: u64 = 4_096;
+/// How often disk usage is measured, and the fixed cost charged for each directory entry.
+const USAGE_POLL_INTERVAL: Duration = Duration::from_millis(500);
+const ENTRY_COST_BYTES: u64 = 4_096;
+/// Free disk space to preserve. The WAL may share the disk, and stops accepting bids below half of this
+/// (`log.low_water_bytes`).
+const MIN_FREE_BYTES: u64 = 512 << 20;
+/// Host paths mounted read-only if they exist: binaries, libraries and the files that locate them.
+const READ_ONLY_MOUNTS: [&str; 6] = [
+    "/usr",
+    "/lib",
+    "/lib64",
+    "/bin",
+    "/etc/alternatives",
+    "/etc/ld.so.cache",
+];
+
+/// Resource limits of a sandboxed process, shared by all its threads.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limits {
+    /// CPU time.
+    pub(crate) cpu_s: u64,
+    /// Wall-clock time.
+    pub(crate) timeout: Duration,
+    /// Longest time without output. A process that fails to allocate can deadlock without using CPU.
+    pub(crate) idle_timeout: Duration,
+    /// Address space in bytes. ffmpeg's libraries alone map about 250 MB.
+    pub(crate) memory: u64,
+    /// Bytes that it may add to its working directory.
+    pub(crate) disk_bytes: u64,
+}
+
+impl Limits {
+    pub(crate) const fn with_cpu_s(cpu_s: u64) -> Limits {
+        Limits {
+            cpu_s,
+            timeout: Duration::from_secs(2 * cpu_s),
+            idle_timeout: Duration::from_secs(300),
+            memory: 3 << 30,
+            disk_bytes: 1 << 30,
+        }
+    }
+}
+
+/// Builds the command that runs `program` in the sandbox, with `dir` mounted at `/work`.
+fn sandbox_command(dir: &Path, limits: Limits, program: &str, args: &[String]) -> io::Result<Command> {
+    // Stdin is the only descriptor that can be reliably passed to the child. The shell moves it to fd 3, where `bwrap`
+    // reads the seccomp filter, and gives the program /dev/null instead.
+    let (filter, mut writer) = io::pipe()?;
+    writer.write_all(&seccomp::program())?;
+    let mut command = Command::new("sh");
+    command
+        .args(["-c", "exec \"$@\" 3<&0 </dev/null", "sh", "prlimit"])
+        .args([
+            format!("--as={}", limits.memory),
+            format!("--fsize={FILE_MAX}"),
+            format!("--cpu={}", limits.cpu_s),
+            format!("--nofile={OPEN_MAX}"),
+            "--core=0".into(),
+        ])
+        .args(["nice", "-n", "10", "bwrap", "--seccomp", "3"])
+        .args(["--unshare-all", "--die-with-parent", "--new-session"])
+        .args(["--clearenv", "--cap-drop", "ALL"]);
+    for path in READ_ONLY_MOUNTS {
+        command.args(["--ro-bind-try", path, path]);
+    }
+    command
+        .args(["--proc", "/proc", "--dev", "/dev", "--bind"])
+        .arg(dir)
+        .args(["/work", "--ro-bind-try"])
+        .arg(dir.join("in"))
+        .arg("/work/in")
+        // Both are tmpfs mounts, which could otherwise grow to half of the machine's memory.
+        .args(["--remount-ro", "/dev", "--remount-ro", "/"])
+        .args(["--chdir", "/work", "--setenv", "PATH", "/usr/bin:/bin", "--", program])
+        .args(args)
+        .stdin(filter)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true);
+    Ok(command)
+}
+
+/// Disk usage of a directory tree in bytes. Stops counting once it exceeds `limit`.
+fn disk_usage_blocking(root: PathBuf, limit: u64) -> u64 {
+    let (mut dirs, mut sum) = (vec![root], 0);
+    while let Some(dir) = dirs.pop() {
+        // An unreadable directory could hide any amount of data.
+        let Ok(entries) = std::fs::read_dir(dir) else {
+            return u64::MAX;
+        };
+        for entry in entries.flatten() {
+            let Ok(metadata) = entry.metadata() else { continue };
+            sum += ENTRY_COST_BYTES + metadata.blocks() * 512;
+            if sum > limit {
+                return sum;
+            }
+            if metadata.is_dir() {
+                dirs.push(entry.path());
+            }
+        }
+    }
+    sum
+}
+
+async fn disk_usage(dir: &Path, limit: u64) -> u64 {
+    let dir = dir.to_owned();
+    task::spawn_blocking(move || disk_usage_blocking(dir, limit))
+        .await
+        .unwrap_or(u64::MAX)
+}
+
+/// Fails unless the disk holding `dir` can take `extra_bytes` and still have `MIN_FREE_BYTES` free.
+pub(crate) fn check_free_space(dir: &Path, extra_bytes: u64) -> io::Result<()> {
+    let disk = rustix::fs::statvfs(dir)?;
+    if disk.f_bavail.saturating_mul(disk.f_frsize) < MIN_FREE_BYTES.saturating_add(extra_bytes) {
+        return Err(io::Error::other("not enough free disk space"));
+    }
+    Ok(())
+}
+
+/// Fails if `dir` uses more than `limit` bytes or its disk is nearly full.
+async fn check_disk_usage(dir: &Path, limit: u64) -> Result<(), Failed> {
+    if disk_usage(dir, limit).await > limit {
+        return Err(Failed::permanent("too_large"));
+    }
+    check_free_space(dir, 0).map_err(Failed::transient)
+}
+
+/// Reads stdout to its end, line by line. Long lines are split, because the program may echo file metadata of any
+/// length.
+async fn read_lines(
+    out: impl AsyncRead + Unpin,
+    idle_timeout: Duration,
+    mut on_line: impl FnMut(&str),
+) -> Result<(), Failed> {
+    let (mut out, mut buffer) = (BufReader::new(out), Vec::new());
+    loop {
+        let read = time::timeout(
+            idle_timeout,
+            (&mut out).take(OUTPUT_BYTES_MAX).read_until(b'\n', &mut buffer),
+        )
+        .await;
+        match read {
+            Ok(Ok(1..)) => on_line(String::from_utf8_lossy(&buffer).trim_end_matches('\n')),
+            Ok(_) => return Ok(()),
+            Err(_) => return Err(Failed::permanent("damaged")),
+        }
+        buffer.clear();
+    }
+}
+
+/// Returns the start of stderr. The rest is drained so that the program never blocks on the pipe.
+async fn read_stderr(mut err: impl AsyncRead + Unpin) -> Result<String, Failed> {
+    let mut stderr = Vec::new();
+    let read = (&mut err).take(OUTPUT_BYTES_MAX).read_to_end(&mut stderr).await;
+    read.map_err(Failed::transient)?;
+    let rest = tokio::io::copy(&mut err, &mut tokio::io::sink()).await;
+    rest.map_err(Failed::transient)?;
+    Ok(String::from_utf8_lossy(&stderr).into_owned())
+}
+
+/// Classifies a failed run as transient or permanent.
+fn classify_failure(program: &str, status: ExitStatus, stderr: String) -> Failed {
+    // The tools that set up the sandbox write first, and prefix their errors with their name.
+    let launchers = ["sh:", "prlimit:", "nice:", "bwrap:"];
+    if launchers.iter().any(|name| stderr.starts_with(name)) {
+        return Failed::transient(stderr);
+    }
+    // The sandbox itself was killed, as happens when the node shuts down.
+    if status.code().is_none() {
+        return Failed::transient(format!("{program} was killed: {status}"));
+    }
+    tracing::debug!(%status, stderr, "{program} rejected the file");
+    // `bwrap` exits with 128 + signal. SIGKILL means the CPU limit (or the OOM killer), SIGXFSZ the file size limit.
+    let limit_codes = [libc::SIGKILL, libc::SIGXFSZ].map(|signal| Some(128 + signal));
+    let exceeded_limit = limit_codes.contains(&status.code()) || stderr.contains("allocate memory");
+    Failed::permanent(if exceeded_limit { "too_large" } else { "damaged" })
+}
+
+/// Runs `program` in the sandbox with `dir` mounted at `/work`, where the file `in` is read-only. `on_line` receives
+/// each line of stdout.
+pub(crate) async fn run(
+    dir: &Path,
+    limits: Limits,
+    program: &str,
+    args: &[String],
+    on_line: impl FnMut(&str),
+) -> Result<(), Failed> {
+    let limit = disk_usage(dir, u64::MAX).await.saturating_add(limits.disk_bytes);
+    let child = sandbox_command(dir, limits, program, args).and_then(|mut command| command.spawn());
+    let mut child = child.map_err(|error| Failed::transient(format!("cannot start the sandbox: {error}")))?;
+    let (Some(out), Some(err)) = (child.stdout.take(), child.stderr.take()) else {
+        return Err(Failed::transient("the sandbox has no stdout or stderr pipe"));
+    };
+    let finished = async {
+        let status = async { child.wait().await.map_err(Failed::transient) };
+        tokio::try_join!(read_lines(out, limits.idle_timeout, on_line), read_stderr(err), status)
+    };
+    let disk_watchdog = async {
+        loop {
+            if let Err(failed) = check_disk_usage(dir, limit).await {
+                return failed;
+            }
+            time::sleep(USAGE_POLL_INTERVAL).await;
+        }
+    };
+    let finished = tokio::select! {
+        finished = finished => finished,
+        failed = disk_watchdog => Err(failed),
+        () = time::sleep(limits.timeout) => Err(Failed::transient(format!("{program} timed out after {:?}", limits.timeout))),
+    };
+    let ((), stderr, status) = match finished {
+        Ok(finished) => finished,
+        Err(failed) => {
+            // Wait for it to exit, because the caller deletes its directory next.
+            let _ = child.kill().await;
+            return Err(failed);
+        }
+    };
+    // On a full disk ffmpeg may truncate its output and still exit with 0.
+    check_disk_usage(dir, limit).await?;
+    if !status.success() {
+        return Err(classify_failure(program, status, stderr));
+    }
+    Ok(())
+}
+
+/// Reads a file written by the sandbox. Accepts only regular files of bounded size, because a compromised process could
+/// have left a symlink to a host file or an endless device.
+pub(crate) async fn read_output(file: &Path) -> Result<Bytes, Failed> {
+    let damaged = |_| Failed::permanent("damaged");
+    let metadata = tokio::fs::symlink_metadata(file).await.map_err(damaged)?;
+    if !metadata.is_file() || metadata.len() > FILE_MAX {
+        return Err(Failed::permanent("damaged"));
+    }
+    tokio::fs::read(file).await.map(Bytes::from).map_err(Failed::transient)
+}
+
+/// Checks that ffmpeg runs in the sandbox on this machine. Success is cached.
+pub(crate) async fn ready() -> Result<(), String> {
+    static READY: AtomicBool = AtomicBool::new(false);
+    if READY.load(Ordering::Relaxed) {
+        return Ok(());
+    }
+    let limits = Limits::with_cpu_s(10);
+    let probe = async {
+        let dir = tempfile::tempdir()?;
+        let version = ["-version".to_owned()];
+        sandbox_command(dir.path(), limits, "ffmpeg", &version)?.output().await
+    };
+    let output = match time::timeout(limits.timeout, probe).await {
+        Ok(output) => output.map_err(|error| format!("cannot start the sandbox: {error}"))?,
+        Err(elapsed) => return Err(format!("cannot start the sandbox: {elapsed}")),
+    };
+    if !output.status.success() {
+        return Err(format!(
+            "cannot run ffmpeg in the sandbox: {}",
+            String::from_utf8_lossy(&output.stderr)
+        ));
+    }
+    READY.store(true, Ordering::Relaxed);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,221 @@
+//! Tracks the demand for one auction's stream at this node: local viewers and child nodes. The node subscribes to its
+//! parent when the first one arrives and unsubscribes when the last leaves, so it receives one copy however many there
+//! are.
+//!
+//! A child's lease only entitles it to request packets. None are sent until it does. A child can therefore hold a lease
+//! at a standby parent, which keeps the stream ready for a failover.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+/// The change that this node must make to its subscription at its parent.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum UpstreamAction {
+    /// Subscribe to the stream.
+    Subscribe,
+    /// Unsubscribe from the stream.
+    Unsubscribe,
+}
+
+/// A child node's lease.
+#[derive(Clone, Copy, Debug)]
+struct Lease {
+    /// Expiry time (ms).
+    expires_at: u64,
+    /// Depth of the subtree below this node through this child, in hops.
+    depth: u32,
+    /// Id of the child's latest request for packets.
+    last_request: Option<u32>,
+    /// Whether live packets are forwarded to the child.
+    is_forwarding: bool,
+}
+
+/// The local viewers and child nodes of one auction's stream.
+#[derive(Clone, Debug, Default)]
+pub struct Demand {
+    viewers: u64,
+    leases: BTreeMap<u64, Lease>,
+}
+
+impl Demand {
+    fn change<R>(&mut self, update: impl FnOnce(&mut Demand) -> R) -> (R, Option<UpstreamAction>) {
+        let before = self.is_wanted();
+        let result = update(self);
+        let upstream = match (before, self.is_wanted()) {
+            (false, true) => Some(UpstreamAction::Subscribe),
+            (true, false) => Some(UpstreamAction::Unsubscribe),
+            _ => None,
+        };
+        (result, upstream)
+    }
+
+    /// Adds a local viewer.
+    pub fn viewer_came(&mut self) -> Option<UpstreamAction> {
+        self.change(|demand| demand.viewers += 1).1
+    }
+
+    /// Removes a local viewer.
+    pub fn viewer_left(&mut self) -> Option<UpstreamAction> {
+        self.change(|demand| demand.viewers = demand.viewers.saturating_sub(1))
+            .1
+    }
+
+    /// Grants or renews a child's lease. `depth` is the number of hops below this node through that child. The boolean
+    /// is true for a new lease.
+    pub fn lease(&mut self, node: u64, expires_at: u64, depth: u32) -> (bool, Option<UpstreamAction>) {
+        self.change(|demand| {
+            let before = demand.leases.get(&node).copied();
+            let lease = Lease {
+                expires_at,
+                depth,
+                last_request: before.and_then(|lease| lease.last_request),
+                is_forwarding: before.is_some_and(|lease| lease.is_forwarding),
+            };
+            demand.leases.insert(node, lease).is_none()
+        })
+    }
+
+    /// Records a child's request for packets. Returns false if it has no lease or the request is a duplicate.
+    pub fn ask(&mut self, node: u64, request: u32) -> bool {
+        let Some(lease) = self.leases.get_mut(&node) else {
+            return false;
+        };
+        lease.last_request.replace(request) != Some(request)
+    }
+
+    /// Starts forwarding live packets to a child. Returns false if it has no lease.
+    pub fn feed(&mut self, node: u64) -> bool {
+        let lease = self.leases.get_mut(&node);
+        lease.map(|lease| lease.is_forwarding = true).is_some()
+    }
+
+    /// Resets the children's requests when a new stream replaces the old one. Their leases stay.
+    pub fn another_stream(&mut self) {
+        for lease in self.leases.values_mut() {
+            (lease.last_request, lease.is_forwarding) = (None, false);
+        }
+    }
+
+    /// Ends a child's lease at its request. The boolean is true if it had one.
+    pub fn release(&mut self, node: u64) -> (bool, Option<UpstreamAction>) {
+        self.change(|demand| demand.leases.remove(&node).is_some())
+    }
+
+    /// Removes expired leases and returns their nodes.
+    pub fn expire(&mut self, now: u64) -> (Vec<u64>, Option<UpstreamAction>) {
+        self.change(|demand| {
+            let expired: Vec<u64> = demand
+                .leases
+                .iter()
+                .filter(|(_, lease)| lease.expires_at <= now)
+                .map(|(n, _)| *n)
+                .collect();
+            demand.leases.retain(|_, lease| lease.expires_at > now);
+            expired
+        })
+    }
+
+    /// Whether there is any local viewer or lease.
+    pub fn is_wanted(&self) -> bool {
+        self.viewers > 0 || !self.leases.is_empty()
+    }
+
+    /// Number of local viewers.
+    pub fn viewers(&self) -> u64 {
+        self.viewers
+    }
+
+    /// The children that receive live packets.
+    pub fn fed(&self) -> impl Iterator<Item = u64> + '_ {
+        self.leases
+            .iter()
+            .filter(|(_, lease)| lease.is_forwarding)
+            .map(|(n, _)| *n)
+    }
+
+    /// The children that hold a lease.
+    pub fn leased(&self) -> impl Iterator<Item = u64> + '_ {
+        self.leases.keys().copied()
+    }
+
+    /// Whether this child holds a lease.
+    pub fn is_leased(&self, node: u64) -> bool {
+        self.leases.contains_key(&node)
+    }
+
+    /// Whether this child has requested packets under its current lease.
+    pub fn has_asked(&self, node: u64) -> bool {
+        self.leases
+            .get(&node)
+            .is_some_and(|lease| lease.last_request.is_some() || lease.is_forwarding)
+    }
+
+    /// Depth of the subtree below this node, in hops.
+    pub fn depth(&self) -> u32 {
+        self.leases.values().map(|lease| lease.depth).max().unwrap_or(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloc::vec;
+
+    #[test]
+    fn first_viewer_subscribes_and_last_unsubscribes() {
+        let mut demand = Demand::default();
+        assert_eq!(demand.viewer_came(), Some(UpstreamAction::Subscribe));
+        assert_eq!(demand.viewer_came(), None);
+        assert_eq!(demand.viewer_left(), None);
+        assert_eq!(demand.viewer_left(), Some(UpstreamAction::Unsubscribe));
+        assert_eq!(demand.viewer_left(), None);
+    }
+
+    #[test]
+    fn a_lease_counts_as_demand_until_it_expires() {
+        let mut demand = Demand::default();
+        assert_eq!(demand.lease(7, 2_000, 1), (true, Some(UpstreamAction::Subscribe)));
+        assert_eq!(demand.lease(7, 2_500, 1), (false, None));
+        assert_eq!(demand.viewer_came(), None);
+        assert_eq!(demand.expire(2_499), (vec![], None));
+        assert_eq!(demand.expire(2_500), (vec![7], None));
+        assert_eq!(demand.viewer_left(), Some(UpstreamAction::Unsubscribe));
+    }
+
+    #[test]
+    fn a_released_lease_ends_immediately() {
+        let mut demand = Demand::default();
+        demand.lease(7, 2_000, 1);
+        assert_eq!(demand.release(8), (false, None));
+        assert_eq!(demand.release(7), (true, Some(UpstreamAction::Unsubscribe)));
+    }
+
+    #[test]
+    fn forwards_from_the_request_until_the_lease_ends() {
+        let mut demand = Demand::default();
+        assert!(!demand.ask(7, 1) && !demand.feed(7), "without a lease");
+        demand.lease(7, 2_000, 1);
+        assert!(!demand.has_asked(7));
+        assert!(demand.ask(7, 1) && !demand.ask(7, 1) && demand.ask(7, 2));
+        assert_eq!(demand.fed().count(), 0);
+        assert!(demand.feed(7));
+        demand.lease(7, 4_000, 1);
+        assert_eq!((demand.fed().collect(), demand.has_asked(7)), (vec![7], true));
+        demand.another_stream();
+        assert_eq!((demand.fed().count(), demand.has_asked(7)), (0, false));
+        demand.feed(7);
+        demand.release(7);
+        demand.lease(7, 6_000, 1);
+        assert_eq!((demand.fed().count(), demand.has_asked(7)), (0, false));
+    }
+
+    #[test]
+    fn depth_follows_the_deepest_live_lease() {
+        let mut demand = Demand::default();
+        demand.lease(7, 1_000, 2);
+        demand.lease(8, 2_000, 1);
+        assert_eq!(demand.depth(), 2);
+        demand.expire(1_000);
+        assert_eq!(demand.depth(), 1);
+    }
+}

@@ -1,0 +1,504 @@
+//! Wire format of the trunk, the encrypted UDP flow between two SFU nodes. Each datagram carries one frame.
+//!
+//! ```text
+//!   datagram   key id u64 | counter u64 | frame, encrypted with AES-256-GCM (the first 16 bytes are the AAD)
+//!
+//!   media      1 | track u8 | epoch u32 | stream u64 | trunk sequence u32 | send time u32 | unmodified RTP packet
+//!   nack       2 | track u8 | stream u64 | count u8 | trunk sequence u32 ...
+//!   keyframe   3 | track u8 | stream u64
+//!   ping       4 | send time u32
+//!   pong       5 | the ping's send time u32
+//!   subscribe  6 | stream u64 | request id u32 | count u8 | (track u8 | next trunk sequence u32) ...
+//!   begin      7 | track u8 | stream u64 | first u32 | newest u32 | age u32
+//!   keepalive  8
+//!   enable FEC 9
+//!   parity    10 | track u8 | stream u64 | first u32 | count u8 | XOR of lengths u16 | XOR of the RTP packets
+//!   capture   32 | track u8 | stream u64 | RTP timestamp u32 | capture time i64 | clock rate u32 | count u8 | delay u32 ...
+//!   time req. 33 | request time i64
+//!   time      34 | request time i64 | responder's time i64
+//! ```
+//!
+//! A child subscribes with the next sequence number it needs for each track it already has. Other tracks start with
+//! their latest GOP. The parent's begin frame gives the range of that initial burst and the age of its first packet.
+//!
+//! The trunk sequence is the low 32 bits of the packet's extended sequence number at the origin. It is the same on
+//! every hop, so a node can NACK any other node and detect duplicates.
+//!
+//! Integers are big-endian. Send times and ages are in ms, all other times in µs, each on its sender's clock.
+
+use crate::capture::Line;
+use alloc::vec::Vec;
+
+/// Length of the datagram header that precedes the encrypted frame.
+pub const OUTER: usize = 16;
+/// Length of a media frame's header.
+pub const MEDIA_HEADER_LEN: usize = 22;
+/// Most sequence numbers in one NACK frame.
+pub const NACK_MAX: usize = 255;
+/// Most tracks in one subscribe frame.
+pub const TRACKS_MAX: usize = crate::relay::tracks::TRACKS_MAX as usize;
+/// How long one request enables FEC. The child renews it before it expires.
+pub const PROTECT_MS: u64 = 2_000;
+/// Most per-hop delays in one capture frame.
+pub const LEGS_MAX: usize = 8;
+
+/// A trunk frame, borrowing from its decrypted datagram.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Frame<'a> {
+    /// One RTP packet.
+    Media {
+        /// Publication epoch, counted at the origin.
+        epoch: u32,
+        /// Stream id.
+        stream: u64,
+        /// Track number.
+        track: u8,
+        /// Low 32 bits of the packet's extended sequence number.
+        sequence: u32,
+        /// Send time (ms on the sender's clock).
+        stamp: u32,
+        /// The publisher's packet.
+        rtp: &'a [u8],
+    },
+    /// Requests retransmission of packets.
+    Nack {
+        /// Stream id.
+        stream: u64,
+        /// Track number.
+        track: u8,
+        /// Trunk sequences of the missing packets.
+        sequences: Vec<u32>,
+    },
+    /// Requests a keyframe.
+    Keyframe {
+        /// Stream id.
+        stream: u64,
+        /// Track number.
+        track: u8,
+    },
+    /// Measures the round-trip time.
+    Ping {
+        /// Send time (ms on the sender's clock).
+        stamp: u32,
+    },
+    /// Response to a ping.
+    Pong {
+        /// The ping's send time, echoed.
+        stamp: u32,
+    },
+    /// A child asks its parent to start sending the stream.
+    Want {
+        /// Stream id.
+        stream: u64,
+        /// Request id, counted by the child, so that a retransmitted request is served once.
+        ask: u32,
+        /// The tracks that the child already has, with the next trunk sequence it needs for each.
+        next: Vec<(u8, u32)>,
+    },
+    /// Tells a subscribing child where a track starts.
+    Begin {
+        /// Stream id.
+        stream: u64,
+        /// Track number.
+        track: u8,
+        /// Trunk sequence of the first packet.
+        first: u32,
+        /// Trunk sequence of the last packet of the initial burst.
+        newest: u32,
+        /// How long the sender has had the first packet (ms).
+        age: u32,
+    },
+    /// Keepalive.
+    Here,
+    /// Asks the parent to send FEC for the next [`PROTECT_MS`] (see [`crate::relay::fec`]).
+    Protect,
+    /// XOR parity over consecutive packets of a track.
+    Parity {
+        /// Stream id.
+        stream: u64,
+        /// Track number.
+        track: u8,
+        /// Trunk sequence of the first protected packet.
+        first: u32,
+        /// Number of protected packets.
+        count: u8,
+        /// XOR of their lengths.
+        length: u16,
+        /// XOR of their bytes.
+        sum: &'a [u8],
+    },
+    /// Maps a track's RTP timestamps to capture time.
+    Capture {
+        /// Stream id.
+        stream: u64,
+        /// Track number.
+        track: u8,
+        /// The mapping, on the sender's clock.
+        line: Line,
+        /// Delay (µs) from capture until a frame is complete at each node on the path, ending with the sender.
+        legs: Vec<u32>,
+    },
+    /// Requests the peer's clock reading, to estimate the clock offset.
+    AskTime {
+        /// Send time (µs on the requester's clock).
+        asked: i64,
+    },
+    /// Response to a time request.
+    Time {
+        /// The request's send time, echoed.
+        asked: i64,
+        /// The responder's clock reading (µs).
+        read: i64,
+    },
+}
+
+struct Reader<'a>(&'a [u8]);
+
+impl<'a> Reader<'a> {
+    fn take<const N: usize>(&mut self) -> Option<[u8; N]> {
+        let (head, rest) = self.0.split_first_chunk::<N>()?;
+        self.0 = rest;
+        Some(*head)
+    }
+
+    fn u8(&mut self) -> Option<u8> {
+        self.take::<1>().map(|b| b[0])
+    }
+
+    fn u16(&mut self) -> Option<u16> {
+        self.take().map(u16::from_be_bytes)
+    }
+
+    fn u32(&mut self) -> Option<u32> {
+        self.take().map(u32::from_be_bytes)
+    }
+
+    fn u64(&mut self) -> Option<u64> {
+        self.take().map(u64::from_be_bytes)
+    }
+
+    fn i64(&mut self) -> Option<i64> {
+        self.take().map(i64::from_be_bytes)
+    }
+
+    /// Reads the body of a parity frame.
+    fn parity(&mut self) -> Option<Frame<'a>> {
+        Some(Frame::Parity {
+            track: self.u8()?,
+            stream: self.u64()?,
+            first: self.u32()?,
+            count: self.u8()?,
+            length: self.u16()?,
+            sum: core::mem::take(&mut self.0),
+        })
+    }
+
+    /// Reads the body of a subscribe frame.
+    fn subscribe(&mut self) -> Option<Frame<'a>> {
+        let (stream, ask) = (self.u64()?, self.u32()?);
+        let count = usize::from(self.u8()?).min(TRACKS_MAX);
+        let next: Option<Vec<(u8, u32)>> = (0..count).map(|_| Some((self.u8()?, self.u32()?))).collect();
+        Some(Frame::Want {
+            stream,
+            ask,
+            next: next?,
+        })
+    }
+
+    /// Reads the body of a capture frame.
+    fn capture(&mut self) -> Option<Frame<'a>> {
+        let (track, stream) = (self.u8()?, self.u64()?);
+        let line = Line {
+            rtp: self.u32()?,
+            at: self.i64()?,
+            rate: self.u32()?,
+        };
+        let count = usize::from(self.u8()?);
+        if count > LEGS_MAX {
+            return None;
+        }
+        let legs: Option<Vec<u32>> = (0..count).map(|_| self.u32()).collect();
+        Some(Frame::Capture {
+            stream,
+            track,
+            line,
+            legs: legs?,
+        })
+    }
+}
+
+/// Appends big-endian fields to a buffer.
+struct Writer<'a>(&'a mut Vec<u8>);
+
+impl Writer<'_> {
+    fn bytes(self, bytes: &[u8]) -> Self {
+        self.0.extend_from_slice(bytes);
+        self
+    }
+
+    fn u32(self, value: u32) -> Self {
+        self.bytes(&value.to_be_bytes())
+    }
+
+    fn u64(self, value: u64) -> Self {
+        self.bytes(&value.to_be_bytes())
+    }
+
+    fn i64(self, value: i64) -> Self {
+        self.bytes(&value.to_be_bytes())
+    }
+}
+
+impl<'a> Frame<'a> {
+    /// Appends the frame to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.write(Writer(out));
+    }
+
+    fn write<'b>(&self, out: Writer<'b>) -> Writer<'b> {
+        match self {
+            Frame::Media {
+                epoch,
+                stream,
+                track,
+                sequence,
+                stamp,
+                rtp,
+            } => {
+                let head = out.bytes(&[1, *track]).u32(*epoch).u64(*stream);
+                head.u32(*sequence).u32(*stamp).bytes(rtp)
+            }
+            Frame::Nack {
+                stream,
+                track,
+                sequences,
+            } => {
+                let sequences = &sequences[..sequences.len().min(NACK_MAX)];
+                let head = out.bytes(&[2, *track]).u64(*stream).bytes(&[sequences.len() as u8]);
+                sequences.iter().fold(head, |out, sequence| out.u32(*sequence))
+            }
+            Frame::Keyframe { stream, track } => out.bytes(&[3, *track]).u64(*stream),
+            Frame::Ping { stamp } => out.bytes(&[4]).u32(*stamp),
+            Frame::Pong { stamp } => out.bytes(&[5]).u32(*stamp),
+            Frame::Want { stream, ask, next } => {
+                let next = &next[..next.len().min(TRACKS_MAX)];
+                let head = out.bytes(&[6]).u64(*stream).u32(*ask).bytes(&[next.len() as u8]);
+                next.iter()
+                    .fold(head, |out, (track, next)| out.bytes(&[*track]).u32(*next))
+            }
+            Frame::Begin {
+                stream,
+                track,
+                first,
+                newest,
+                age,
+            } => out.bytes(&[7, *track]).u64(*stream).u32(*first).u32(*newest).u32(*age),
+            Frame::Here => out.bytes(&[8]),
+            Frame::Protect => out.bytes(&[9]),
+            Frame::Parity {
+                stream,
+                track,
+                first,
+                count,
+                length,
+                sum,
+            } => {
+                let head = out.bytes(&[10, *track]).u64(*stream).u32(*first).bytes(&[*count]);
+                head.bytes(&length.to_be_bytes()).bytes(sum)
+            }
+            Frame::Capture {
+                stream,
+                track,
+                line,
+                legs,
+            } => {
+                let legs = &legs[..legs.len().min(LEGS_MAX)];
+                let head = out.bytes(&[32, *track]).u64(*stream).u32(line.rtp).i64(line.at);
+                let head = head.u32(line.rate).bytes(&[legs.len() as u8]);
+                legs.iter().fold(head, |out, leg| out.u32(*leg))
+            }
+            Frame::AskTime { asked } => out.bytes(&[33]).i64(*asked),
+            Frame::Time { asked, read } => out.bytes(&[34]).i64(*asked).i64(*read),
+        }
+    }
+
+    /// Decodes a frame. `None` if it is malformed or of an unknown type.
+    pub fn decode(bytes: &'a [u8]) -> Option<Frame<'a>> {
+        let mut reader = Reader(bytes);
+        let frame = match reader.u8()? {
+            1 => {
+                let track = reader.u8()?;
+                let (epoch, stream) = (reader.u32()?, reader.u64()?);
+                let (sequence, stamp) = (reader.u32()?, reader.u32()?);
+                return Some(Frame::Media {
+                    epoch,
+                    stream,
+                    track,
+                    sequence,
+                    stamp,
+                    rtp: reader.0,
+                });
+            }
+            2 => {
+                let (track, stream) = (reader.u8()?, reader.u64()?);
+                let count = reader.u8()?;
+                let mut sequences = Vec::with_capacity(usize::from(count));
+                for _ in 0..count {
+                    sequences.push(reader.u32()?);
+                }
+                Frame::Nack {
+                    stream,
+                    track,
+                    sequences,
+                }
+            }
+            3 => Frame::Keyframe {
+                track: reader.u8()?,
+                stream: reader.u64()?,
+            },
+            4 => Frame::Ping { stamp: reader.u32()? },
+            5 => Frame::Pong { stamp: reader.u32()? },
+            6 => reader.subscribe()?,
+            7 => Frame::Begin {
+                track: reader.u8()?,
+                stream: reader.u64()?,
+                first: reader.u32()?,
+                newest: reader.u32()?,
+                age: reader.u32()?,
+            },
+            8 => Frame::Here,
+            9 => Frame::Protect,
+            10 => reader.parity()?,
+            32 => reader.capture()?,
+            33 => Frame::AskTime { asked: reader.i64()? },
+            34 => Frame::Time {
+                asked: reader.i64()?,
+                read: reader.i64()?,
+            },
+            _ => return None,
+        };
+        reader.0.is_empty().then_some(frame)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloc::vec;
+    use proptest::prelude::*;
+
+    #[track_caller]
+    fn check(frame: Frame<'_>) {
+        let mut out = vec![];
+        frame.encode(&mut out);
+        // A frame with a variable-length payload is valid at any length past its header.
+        let head = match frame {
+            Frame::Media { .. } => MEDIA_HEADER_LEN,
+            Frame::Parity { .. } => 17,
+            _ => out.len(),
+        };
+        assert_eq!(Frame::decode(&out), Some(frame));
+        for end in 0..head {
+            assert_eq!(Frame::decode(&out[..end]), None, "truncated to {end}");
+        }
+    }
+
+    #[test]
+    fn frames_round_trip() {
+        check(Frame::Media {
+            epoch: 1,
+            stream: 2,
+            track: 3,
+            sequence: 4,
+            stamp: 5,
+            rtp: b"rtp",
+        });
+        check(Frame::Nack {
+            stream: u64::MAX,
+            track: 1,
+            sequences: vec![1, u32::MAX],
+        });
+        check(Frame::Keyframe { stream: 7, track: 0 });
+        check(Frame::Ping { stamp: 9 });
+        check(Frame::Pong { stamp: 9 });
+        for next in [vec![], vec![(0, u32::MAX), (7, 0)]] {
+            check(Frame::Want {
+                stream: 1,
+                ask: 2,
+                next,
+            });
+        }
+        check(Frame::Begin {
+            stream: 1,
+            track: 2,
+            first: 3,
+            newest: 4,
+            age: 5,
+        });
+        check(Frame::Here);
+        check(Frame::Protect);
+        check(Frame::Parity {
+            stream: 1,
+            track: 2,
+            first: 3,
+            count: 4,
+            length: 5,
+            sum: b"the sum",
+        });
+        let line = Line {
+            rtp: 1,
+            at: -2,
+            rate: 90_000,
+        };
+        for legs in [vec![], vec![3, u32::MAX]] {
+            check(Frame::Capture {
+                stream: 4,
+                track: 5,
+                line,
+                legs,
+            });
+        }
+        check(Frame::AskTime { asked: -6 });
+        check(Frame::Time { asked: 7, read: -8 });
+    }
+
+    #[test]
+    fn rejects_a_capture_frame_with_too_many_hops() {
+        let line = Line { rtp: 1, at: 2, rate: 3 };
+        let (stream, track, legs) = (4, 5, vec![6; LEGS_MAX]);
+        let mut out = vec![];
+        Frame::Capture {
+            stream,
+            track,
+            line,
+            legs,
+        }
+        .encode(&mut out);
+        let count = out.len() - 4 * LEGS_MAX - 1;
+        assert_eq!(usize::from(out[count]), LEGS_MAX);
+        out[count] += 1;
+        assert_eq!(Frame::decode(&out), None);
+    }
+
+    #[test]
+    fn media_header_length_matches_the_constant() {
+        let mut out = vec![];
+        Frame::Media {
+            epoch: 1,
+            stream: 2,
+            track: 3,
+            sequence: 4,
+            stamp: 5,
+            rtp: b"",
+        }
+        .encode(&mut out);
+        assert_eq!(out.len(), MEDIA_HEADER_LEN);
+    }
+
+    proptest! {
+        #[test]
+        fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+            Frame::decode(&bytes);
+        }
+    }
+}
