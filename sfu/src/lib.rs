@@ -19,55 +19,27 @@
 //! Deliberately absent: HTTP (the edge speaks WHIP and WHEP and calls `Media`), tokens, decoding, mixing.
 //! The packet path's rules are values in `forward`; this crate owns their sockets, threads and clocks.
 
-mod accept;
-#[cfg(feature = "bench")]
-pub mod bench;
-mod berth;
-mod capture;
-mod carrier;
-mod climb;
-mod control;
-mod edge;
+mod config;
 mod error;
-mod feeding;
-mod fence;
-mod fragment;
-mod ingest;
-mod intake;
-mod lane;
-mod leg;
 mod media;
 mod metrics;
-mod options;
-mod outbox;
-mod path;
-mod picture;
-mod ports;
+mod net;
 mod publisher;
-mod pull;
-mod queue;
-mod ration;
 pub mod record;
-mod reports;
+mod relay;
+mod signaling;
+mod stream;
+mod subscriber;
 #[cfg(any(test, feature = "bench"))]
-mod rig;
-mod rtcp;
-#[cfg(test)]
-mod rubbish;
-mod sdp;
-mod session;
-mod socket;
-mod spread;
-mod stage;
-#[cfg(test)]
-mod steady;
-mod tcp;
-mod trunk;
-mod viewer;
+mod testing;
+mod transport;
+mod worker;
 
-pub use capture::Captured;
-pub use climb::Choice;
-pub use control::{RelayControl, RelayServer, RelayService, Speaker, TonicControl};
+pub use config::{Options, Peer};
 pub use error::{ControlError, MediaError};
 pub use media::{Answer, Media, StreamEvent, StreamStats};
-pub use options::{Options, Peer};
+pub use relay::grpc::{RelayControl, RelayServer, RelayService, Speaker, TonicControl};
+pub use stream::capture_time::Captured;
+pub use subscriber::layer_allocator::Choice;
+#[cfg(feature = "bench")]
+pub use testing::bench;

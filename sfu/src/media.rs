@@ -2,28 +2,28 @@
 
 mod lease;
 
-use crate::berth::Berths;
-use crate::capture::Captured;
-use crate::carrier::Carrier;
-use crate::climb::Choice;
-use crate::control::{self, RelayControl, RelayServer};
-use crate::edge::Edge;
 use crate::error::unavailable;
-use crate::fragment::{self, Fragment};
-use crate::ingest;
-use crate::lane::{Input, Lane};
-use crate::ports::{self, Ports};
-use crate::publisher::Publisher;
-use crate::pull::{self, Pulling};
-use crate::sdp::Offer;
-use crate::session::{Presence, Viewer};
-use crate::socket::Socket;
-use crate::stage::{Clock, LaneHook, Stage};
-use crate::tcp::Streams;
-use crate::viewer::Agent;
-use crate::viewer::answer::{self, Ours, Ssrcs};
-use crate::viewer::doors::Doors;
-use crate::viewer::lean::{Identity, LeanViewer, secret};
+use crate::net::tcp::Streams;
+use crate::net::udp::Socket;
+use crate::publisher::ingest;
+use crate::publisher::port_pool::Berths;
+use crate::publisher::session::Publisher;
+use crate::relay::grpc::{self, RelayControl, RelayServer};
+use crate::relay::socket::Carrier;
+use crate::relay::upstream::{self, Pulling};
+use crate::signaling::candidates::Doors;
+use crate::signaling::sdp::Offer;
+use crate::signaling::subscriber_answer::{self, Ours, Ssrcs};
+use crate::signaling::trickle_ice::{self, Fragment};
+use crate::stream::capture_time::Captured;
+use crate::stream::{Clock, LaneHook, Stage};
+use crate::subscriber::layer_allocator::Choice;
+use crate::subscriber::{Presence, Viewer};
+use crate::transport::Agent;
+use crate::transport::ice_lite::{Identity, LeanViewer, secret};
+use crate::worker::listeners::{self, Ports};
+use crate::worker::mux::Edge;
+use crate::worker::{Input, Lane};
 use crate::{MediaError, Options, Peer, metrics};
 use parking_lot::Mutex;
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
@@ -169,7 +169,7 @@ impl Media {
         let clock = Clock(Instant::now());
         let ports = Ports::bind(&options).map_err(unavailable)?;
         let trunk = SocketAddr::new(options.ip, options.trunk_port);
-        let trunk = ports::udp(trunk, options.socket_buffer, false).map_err(unavailable)?;
+        let trunk = listeners::udp(trunk, options.socket_buffer, false).map_err(unavailable)?;
         let udp = ports.address().map_err(unavailable)?;
         let doors = ports.doors(&options).map_err(unavailable)?;
         let trunk_addr = trunk.local_addr().map_err(unavailable)?;
@@ -339,7 +339,7 @@ impl Media {
 
     /// The service by which other nodes subscribe; mount it on the node's gRPC server.
     pub fn relay_service(&self) -> RelayServer {
-        control::server(self.clone())
+        grpc::server(self.clone())
     }
 
     /// This node is about to end: nodes that it relays to go to another parent, one by one and while it still feeds them. Streams
@@ -471,7 +471,7 @@ impl Inner {
         let age = self.options.replay_age;
         let stage = Stage::new(auction, self.hooks.clone(), self.carrier.clone(), self.clock, age);
         stages.insert(auction.into(), stage.clone());
-        self.tasks.spawn(pull::run(self.pulling.clone(), stage.clone()));
+        self.tasks.spawn(upstream::run(self.pulling.clone(), stage.clone()));
         let entered = enter(&stage);
         self.carried.send_modify(|count| *count += 1);
         Ok((stage, entered))
@@ -532,8 +532,8 @@ impl Inner {
             ssrcs: Ssrcs::from(rand::random()),
             wanted,
         };
-        let client = answer::is_client(offer.setup);
-        let (sdp, legs) = answer::answer(&offer, &ours, client)?;
+        let client = subscriber_answer::is_client(offer.setup);
+        let (sdp, legs) = subscriber_answer::answer(&offer, &ours, client)?;
         let now = Instant::now();
         let (own, peer) = (ufrag.clone(), offer.ufrag.clone());
         let theirs = Agent {
@@ -569,7 +569,7 @@ impl Inner {
         if !self.edge.restart(viewer, theirs, &ufrag) {
             return Err(MediaError::Busy("restarts"));
         }
-        let answer = fragment::of_doors(&ufrag, &password, &self.doors);
+        let answer = trickle_ice::of_doors(&ufrag, &password, &self.doors);
         let input = Input::Restart {
             viewer,
             ours: Agent { ufrag, password },

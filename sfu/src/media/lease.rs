@@ -5,7 +5,7 @@
 use super::Inner;
 use crate::MediaError;
 use crate::error::unavailable;
-use crate::stage::{Live, News, Track};
+use crate::stream::{Live, News, Track};
 use forward::tracks::Tracks;
 use proto::relay::v1::{self, SubscribeReply, SubscribeRequest, TrunkKey};
 use std::net::SocketAddr;

@@ -7,12 +7,12 @@
 //! Between tap and backlog all is values in, values out: no I/O, no clock. The store is a port, `Shelf`.
 
 mod backlog;
-pub mod frames;
+pub mod depacketizer;
 pub mod h264;
 pub mod manifest;
 pub mod mp4;
+mod recorder;
 pub mod segment;
-mod taker;
 pub(crate) mod tap;
 #[cfg(test)]
 mod tests;

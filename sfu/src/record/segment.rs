@@ -4,7 +4,7 @@
 //! segments). A track is placed on the recording's time once, by its first frame; from then on its own clock counts. Where another
 //! size of the picture goes on, that is another track: what it covers of the old one is left out.
 
-use crate::record::frames::Frame;
+use crate::record::depacketizer::Frame;
 use crate::record::h264::Sets;
 use crate::record::mp4::{self, BoxError, Sample, Tracks, Video};
 use forward::Codec;

@@ -10,9 +10,9 @@
 use crate::metrics;
 use crate::record::backlog::Backlog;
 use crate::record::manifest::Manifest;
-use crate::record::taker::Taker;
+use crate::record::recorder::Taker;
 use crate::record::writer::{Shelf, Writer};
-use crate::stage::{Clock, Live, Stored};
+use crate::stream::{Clock, Live, Stored};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;

@@ -3,7 +3,7 @@
 //! `cargo test -p sfu --lib --features ffmpeg record`.
 #![allow(clippy::unwrap_used)]
 
-use super::frames::{Assembler, Frame, Packet};
+use super::depacketizer::{Assembler, Frame, Packet};
 use super::h264::{self, Sets};
 use super::manifest::Manifest;
 use super::segment::{Limits, Segment, Segmenter, sha256};

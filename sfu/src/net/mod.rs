@@ -1,0 +1,7 @@
+//! Socket I/O without WebRTC state: UDP, ICE-TCP connections, and batched sending.
+
+pub(crate) mod path;
+pub(crate) mod send_batch;
+pub(crate) mod tcp;
+pub(crate) mod tcp_queue;
+pub(crate) mod udp;

@@ -1,0 +1,120 @@
+//! Where a publisher is told to come: a UDP port of its own, out of a row that a firewall can let through.
+//!
+//! ```text
+//!   options --> berths: the next port that is free --> peer connection (binds it) --> answer --> announced
+//! ```
+//!
+//! The connection names the addresses that it bound. Behind a translation of addresses (NAT) nobody reaches those from
+//! outside, so the announced one is written in their place, as it is in viewers' answers.
+
+use crate::config::Options;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::sync::atomic::{AtomicU32, Ordering};
+
+/// The publishers' ports.
+#[derive(Debug, Default)]
+pub(crate) struct Berths {
+    /// Ports are taken in turn, so that two publishers who come together don't try the same one.
+    turn: AtomicU32,
+}
+
+impl Berths {
+    /// What the next publisher's connection is to bind; None: no port of the row is free.
+    pub(crate) fn next(&self, options: &Options) -> Option<Vec<SocketAddr>> {
+        let all = |port| {
+            let ips = std::iter::once(options.ip).chain(options.ip_also);
+            ips.map(|ip| SocketAddr::new(ip, port)).collect::<Vec<_>>()
+        };
+        if options.publisher_port == 0 {
+            return Some(all(0));
+        }
+        let count = u32::try_from(options.publishers_max).unwrap_or(u32::MAX).max(1);
+        (0..count).find_map(|_| {
+            let place = self.turn.fetch_add(1, Ordering::Relaxed) % count;
+            let port = u16::try_from(u32::from(options.publisher_port) + place).ok()?;
+            let addresses = all(port);
+            let free = |address: &SocketAddr| UdpSocket::bind(address).is_ok();
+            addresses.iter().all(free).then_some(addresses)
+        })
+    }
+}
+
+/// A publisher's answer with the announced address in place of the machine's own, in all candidates of its family.
+pub(crate) fn announced(sdp: &str, announce: Option<IpAddr>) -> String {
+    let Some(announce) = announce else { return sdp.into() };
+    let mut out = String::with_capacity(sdp.len());
+    for line in sdp.lines() {
+        let mut words: Vec<&str> = line.split(' ').collect();
+        let own = words.get(4).and_then(|word| word.parse::<IpAddr>().ok());
+        let text = announce.to_string();
+        if line.starts_with("a=candidate:") && own.is_some_and(|own| own.is_ipv4() == announce.is_ipv4()) {
+            words[4] = &text;
+        }
+        out.push_str(&words.join(" "));
+        out.push_str("\r\n");
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use std::net::{Ipv4Addr, Ipv6Addr};
+
+    fn options(publisher_port: u16, publishers_max: usize) -> Options {
+        Options {
+            publisher_port,
+            publishers_max,
+            ..Options::default()
+        }
+    }
+
+    /// Two ports in a row that nobody has.
+    fn pair() -> (u16, UdpSocket, UdpSocket) {
+        for _ in 0..100 {
+            let first = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+            let port = first.local_addr().unwrap().port();
+            if let Some(next) = port.checked_add(1)
+                && let Ok(second) = UdpSocket::bind((Ipv4Addr::LOCALHOST, next))
+            {
+                return (port, first, second);
+            }
+        }
+        panic!("no two ports in a row");
+    }
+
+    #[test]
+    fn each_publisher_gets_a_free_port_of_the_row() {
+        let (port, first, second) = pair();
+        let (berths, options) = (Berths::default(), options(port, 2));
+        assert_eq!(berths.next(&options), None, "both are taken");
+        drop(second);
+        for _ in 0..2 {
+            let given = berths.next(&options).unwrap();
+            assert_eq!(given, [SocketAddr::new(options.ip, port + 1)]);
+        }
+        drop(first);
+        let both = [berths.next(&options).unwrap(), berths.next(&options).unwrap()];
+        assert_ne!(both[0], both[1], "those who come together don't meet");
+    }
+
+    #[test]
+    fn without_a_row_the_system_chooses_and_each_family_has_a_socket() {
+        let mut options = options(0, 2);
+        options.ip_also = Some(Ipv6Addr::LOCALHOST.into());
+        let given = Berths::default().next(&options).unwrap();
+        let given: Vec<String> = given.iter().map(ToString::to_string).collect();
+        assert_eq!(given, ["127.0.0.1:0", "[::1]:0"]);
+    }
+
+    #[test]
+    fn only_candidates_of_its_family_get_the_announced_address() {
+        let sdp = "v=0\r\no=- 1 1 IN IP4 10.0.0.5\r\n\
+                   a=candidate:1 1 udp 2130706431 10.0.0.5 40000 typ host\r\n\
+                   a=candidate:2 1 udp 2130706431 2001:db8::5 40000 typ host\r\n";
+        let told = announced(sdp, Some("203.0.113.7".parse().unwrap()));
+        assert_eq!(told, sdp.replace("10.0.0.5 40000", "203.0.113.7 40000"));
+        assert_eq!(announced(sdp, None), sdp);
+    }
+}

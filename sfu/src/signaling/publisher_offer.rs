@@ -1,0 +1,227 @@
+//! What a publisher's offer is taken for: which of its sections, and by which codecs.
+//!
+//! Packets are passed on as they are, so the seller's own payload types and parameters are taken over: whatever profile of
+//! a codec it has (OBS and hardware encoders have many), it's the viewers' decoders that must know it. What can't be
+//! carried is refused with what is wrong with it, as the person who set up the encoder will read it.
+
+use crate::MediaError;
+use crate::signaling::sdp::{Format, Kind, Offer, Section};
+use forward::Codec;
+use rtc::rtp_transceiver::rtp_sender::{RTCPFeedback, RTCRtpCodec, RTCRtpCodecParameters, RtpCodecKind};
+use webrtc::peer_connection::MediaEngine;
+
+/// Sections that one publisher may have.
+pub(crate) const TRACKS_MAX: u8 = 4;
+
+fn parameters(format: &Format) -> RTCRtpCodecParameters {
+    let codec = format.codec;
+    let feedback = |typ: &str, parameter: &str| RTCPFeedback {
+        typ: typ.into(),
+        parameter: parameter.into(),
+    };
+    let (kind, channels, rtcp_feedback) = if codec.is_video() {
+        let asks = vec![feedback("nack", ""), feedback("nack", "pli"), feedback("ccm", "fir")];
+        ("video", 0, asks)
+    } else {
+        ("audio", 2, Vec::new())
+    };
+    RTCRtpCodecParameters {
+        rtp_codec: RTCRtpCodec {
+            mime_type: format!("{kind}/{}", codec.name()),
+            clock_rate: codec.clock_rate(),
+            channels,
+            sdp_fmtp_line: format.fmtp.clone(),
+            rtcp_feedback,
+        },
+        payload_type: format.payload_type,
+    }
+}
+
+/// The codecs of an offer, as the peer connection is to know them.
+pub(crate) fn engine(formats: &[Format]) -> Result<MediaEngine, rtc::shared::error::Error> {
+    let mut engine = MediaEngine::default();
+    for format in formats {
+        engine.register_codec(parameters(format), kind_of(format.codec))?;
+    }
+    Ok(engine)
+}
+
+fn kind_of(codec: Codec) -> RtpCodecKind {
+    if codec.is_video() {
+        RtpCodecKind::Video
+    } else {
+        RtpCodecKind::Audio
+    }
+}
+
+/// All formats of an offer, each payload type once.
+pub(crate) fn formats(offer: &Offer) -> Vec<Format> {
+    let mut all: Vec<Format> = Vec::new();
+    for format in offer.sections.iter().flat_map(|section| &section.formats) {
+        if all.iter().all(|held| held.payload_type != format.payload_type) {
+            all.push(format.clone());
+        }
+    }
+    all
+}
+
+fn check(section: &Section) -> Result<(), MediaError> {
+    if !matches!(
+        section.protocol.as_str(),
+        "UDP/TLS/RTP/SAVPF" | "UDP/TLS/RTP/SAVP" | "RTP/SAVPF"
+    ) {
+        return Err(MediaError::BadSdp(
+            "a section that isn't RTP over DTLS (UDP/TLS/RTP/SAVPF)",
+        ));
+    }
+    match (section.formats.is_empty(), section.kind) {
+        (true, Kind::Video) => Err(MediaError::NoCodec("send video as VP8, H264, VP9 or AV1")),
+        (true, _) => Err(MediaError::NoCodec("send audio as opus")),
+        (false, _) => Ok(()),
+    }
+}
+
+/// What the offer would send us, section by section; or why that can't be carried.
+pub(crate) fn kinds(offer: &Offer) -> Result<Vec<RtpCodecKind>, MediaError> {
+    let media = |section: &&Section| section.kind != Kind::Other;
+    let mut sends = offer.sections.iter().filter(media).filter(|s| s.sends).peekable();
+    if sends.peek().is_none() {
+        return Err(MediaError::NoCodec(
+            "the offer sends nothing: it must be sendonly or sendrecv",
+        ));
+    }
+    sends.try_for_each(check)?;
+    let kind = |section: &Section| match section.kind {
+        Kind::Video => Some(RtpCodecKind::Video),
+        Kind::Audio => Some(RtpCodecKind::Audio),
+        Kind::Other => None,
+    };
+    Ok(offer
+        .sections
+        .iter()
+        .filter(|section| !section.formats.is_empty())
+        .filter_map(kind)
+        .take(usize::from(TRACKS_MAX))
+        .collect())
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    #![allow(clippy::unwrap_used, clippy::expect_used)]
+    use super::*;
+    use crate::{Media, Options, TonicControl};
+    use std::sync::Arc;
+    use tokio::sync::{mpsc, watch};
+
+    /// An offer as OBS's library (libdatachannel) makes it: each section with its own credentials, an `LS` group beside the
+    /// bundle, complete candidates, nothing but the one codec of each kind.
+    pub(crate) fn obs(video: &str) -> String {
+        let print = ["3C"; 32].join(":");
+        let ice = "a=setup:actpass\r\na=ice-ufrag:oBsU\r\na=ice-pwd:0123456789abcdefABCDEF\r\na=rtcp-mux\r\n";
+        format!(
+            "v=0\r\no=rtc 2764529 0 IN IP4 127.0.0.1\r\ns=-\r\nt=0 0\r\na=group:BUNDLE 0 1\r\na=group:LS 0 1\r\n\
+             a=msid-semantic:WMS *\r\na=setup:actpass\r\na=ice-ufrag:oBsU\r\na=ice-pwd:0123456789abcdefABCDEF\r\n\
+             a=ice-options:ice2,trickle\r\na=fingerprint:sha-256 {print}\r\n\
+             m=audio 53211 UDP/TLS/RTP/SAVPF 111\r\nc=IN IP4 192.0.2.7\r\na=mid:0\r\na=sendonly\r\n\
+             a=ssrc:1111 cname:obs\r\na=ssrc:1111 msid:obs-stream obs-audio\r\na=msid:obs-stream obs-audio\r\n{ice}\
+             a=rtpmap:111 opus/48000/2\r\n\
+             a=fmtp:111 minptime=10;maxaveragebitrate=96000;stereo=1;sprop-stereo=1;useinbandfec=1\r\n\
+             a=candidate:1 1 UDP 2122317823 192.0.2.7 53211 typ host\r\na=end-of-candidates\r\n\
+             m=video 53211 UDP/TLS/RTP/SAVPF 96\r\nc=IN IP4 192.0.2.7\r\na=mid:1\r\na=sendonly\r\n\
+             a=ssrc:2222 cname:obs\r\na=ssrc:2222 msid:obs-stream obs-video\r\na=msid:obs-stream obs-video\r\n{ice}\
+             {video}"
+        )
+    }
+
+    pub(crate) const OBS_H264: &str = "a=rtpmap:96 H264/90000\r\na=rtcp-fb:96 nack\r\na=rtcp-fb:96 nack pli\r\na=rtcp-fb:96 goog-remb\r\n\
+         a=fmtp:96 profile-level-id=42e01f;packetization-mode=1;level-asymmetry-allowed=1\r\n";
+
+    #[track_caller]
+    fn taken(name: &str, text: &str, expect: &[(u8, Codec)]) {
+        let offer = Offer::parse(text, 65_536).unwrap();
+        assert_eq!(kinds(&offer).unwrap().len(), offer.sections.len(), "{name}");
+        let types: Vec<_> = formats(&offer).iter().map(|f| (f.payload_type, f.codec)).collect();
+        assert_eq!(types, expect, "{name}");
+        assert!(engine(&formats(&offer)).is_ok(), "{name}");
+    }
+
+    #[test]
+    fn encoders_of_every_shape_are_taken() {
+        let opus = (111, Codec::Opus);
+        taken("OBS", &obs(OBS_H264), &[opus, (96, Codec::H264)]);
+        let high = OBS_H264.replace("42e01f", "640c2a");
+        taken("OBS, high profile", &obs(&high), &[opus, (96, Codec::H264)]);
+        taken("OBS, AV1", &obs("a=rtpmap:96 AV1/90000\r\n"), &[opus, (96, Codec::Av1)]);
+        let with_rtx =
+            obs(OBS_H264).replace("SAVPF 96", "SAVPF 96 97") + "a=rtpmap:97 rtx/90000\r\na=fmtp:97 apt=96\r\n";
+        taken("with RTX", &with_rtx, &[opus, (96, Codec::H264)]);
+        let alone = obs(OBS_H264);
+        let (head, video) = alone.split_once("m=audio").unwrap();
+        let video = video.split_once("m=video").unwrap().1;
+        let alone = head.replace("BUNDLE 0 1", "BUNDLE 1") + "m=video" + video;
+        taken("pictures without sound", &alone, &[(96, Codec::H264)]);
+    }
+
+    #[track_caller]
+    fn refused(name: &str, text: &str, code: &str, says: &str) {
+        let error = Offer::parse(text, 65_536)
+            .and_then(|offer| kinds(&offer))
+            .expect_err(name);
+        assert_eq!(error.code(), code, "{name}");
+        assert!(error.to_string().contains(says), "{name}: {error}");
+    }
+
+    #[test]
+    fn what_cannot_be_carried_is_told() {
+        let good = obs(OBS_H264);
+        let table = [
+            (
+                "a viewer's offer",
+                good.replace("sendonly", "recvonly"),
+                "sends nothing",
+            ),
+            ("HEVC", good.replace("H264", "H265"), "VP8, H264, VP9 or AV1"),
+            ("AAC", good.replace("opus/48000/2", "MPEG4-GENERIC/48000/2"), "opus"),
+            ("plain RTP", good.replace("UDP/TLS/RTP/SAVPF", "RTP/AVP"), "DTLS"),
+            ("not bundled", good.replace("a=group:BUNDLE 0 1\r\n", ""), "bundled"),
+            ("no mid", good.replace("a=mid:1\r\n", ""), "a=mid"),
+            ("no ICE", good.replace("a=ice-ufrag:oBsU\r\n", ""), "a=ice-ufrag"),
+            ("SHA-1", good.replace("sha-256", "sha-1"), "SHA-256"),
+        ];
+        for (name, text, says) in &table {
+            refused(name, text, "bad_request", says);
+        }
+    }
+
+    /// The part of an answer has a line that begins with each of these.
+    #[track_caller]
+    fn says(name: &str, part: &str, expect: &[&str]) {
+        for start in expect {
+            assert!(
+                part.lines().any(|line| line.starts_with(start)),
+                "{name}: no {start} in {part}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn obs_gets_an_answer_that_it_can_use() {
+        let (peers, events) = (watch::channel(Vec::new()).1, mpsc::channel(8).0);
+        let control = Arc::new(TonicControl::plain());
+        let media = Media::start(Options::default(), peers, events, control).await.unwrap();
+        let answer = media.publish("lamp", &obs(OBS_H264)).await.unwrap().sdp;
+        let (all, rest) = answer.split_once("m=audio ").unwrap();
+        let (sound, picture) = rest.split_once("m=video ").unwrap();
+        says("both", all, &["a=group:BUNDLE 0 1"]);
+        says("sound", sound, &["a=mid:0", "a=recvonly", "a=rtpmap:111 opus/48000/2"]);
+        says("picture", picture, &["a=mid:1", "a=recvonly", "a=rtpmap:96 H264/90000"]);
+        let parameters = picture.lines().find(|line| line.starts_with("a=fmtp:96 ")).unwrap();
+        assert!(parameters.contains("packetization-mode=1"), "{parameters}");
+        // It never asks for candidates later, and one side must begin the handshake: "actpass" is an offer's word.
+        let way = ["a=ice-ufrag:", "a=ice-pwd:", "a=fingerprint:sha-256 ", "a=candidate:"];
+        says("the way", &answer, &way);
+        let mut setups = answer.lines().filter_map(|line| line.strip_prefix("a=setup:"));
+        assert!(setups.clone().count() > 0 && setups.all(|setup| ["active", "passive"].contains(&setup)));
+        media.shutdown().await;
+    }
+}

@@ -1,0 +1,157 @@
+//! Fragments of SDP (RFC 8840): what a session that has begun says of ICE, on its way in and out.
+
+use crate::MediaError;
+use crate::signaling::candidates::Doors;
+use crate::signaling::sdp::token;
+
+/// A trickle fragment (RFC 8840): the peer's credentials, if named, and its candidates.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Fragment {
+    pub(crate) ufrag: Option<String>,
+    pub(crate) password: Option<String>,
+    /// `candidate:…` values, with the mid of their section.
+    pub(crate) candidates: Vec<(Option<String>, String)>,
+}
+
+impl Fragment {
+    /// The new credentials, if they restart ICE: that is, if they aren't the ones that are known. A fragment may well repeat
+    /// those, with candidates or with their end.
+    pub(crate) fn restart(&self, known: &str) -> Result<Option<(&str, &str)>, MediaError> {
+        match (self.ufrag.as_deref(), self.password.as_deref()) {
+            (None, None) => Ok(None),
+            (Some(ufrag), _) if ufrag == known => Ok(None),
+            (Some(ufrag), Some(password)) => Ok(Some((ufrag, password))),
+            _ => Err(MediaError::BadSdp("a=ice-ufrag and a=ice-pwd go together")),
+        }
+    }
+
+    /// Reads a fragment of at most `max` bytes.
+    pub(crate) fn parse(text: &str, max: usize) -> Result<Fragment, MediaError> {
+        if text.len() > max {
+            return Err(MediaError::TooLarge(max));
+        }
+        let mut fragment = Fragment::default();
+        let mut mid = None;
+        for line in text.lines().map(str::trim_end).filter(|l| !l.is_empty()) {
+            match line.split_once('=') {
+                Some(("a", attribute)) => match attribute.split_once(':') {
+                    Some(("ice-ufrag", value)) if token(value, 4..=256) => fragment.ufrag = Some(value.into()),
+                    Some(("ice-pwd", value)) if token(value, 22..=256) => fragment.password = Some(value.into()),
+                    Some(("ice-ufrag" | "ice-pwd", _)) => return Err(MediaError::BadSdp("ICE credentials")),
+                    Some(("mid", value)) => mid = Some(value.to_string()),
+                    Some(("candidate", _)) if fragment.candidates.len() < 64 => {
+                        fragment.candidates.push((mid.clone(), attribute.into()));
+                    }
+                    Some(("candidate", _)) => return Err(MediaError::BadSdp("too many candidates")),
+                    _ => {}
+                },
+                Some((key, _)) if key.len() == 1 => {}
+                _ => return Err(MediaError::BadSdp("a line that is no key=value")),
+            }
+        }
+        Ok(fragment)
+    }
+}
+
+/// An offer as its peer would make it again to restart ICE with these credentials. Its candidates were found for the old ones; new ones
+/// come by themselves.
+pub(crate) fn restarted(offer: &str, ufrag: &str, password: &str) -> String {
+    let mut out = String::with_capacity(offer.len());
+    for line in offer.lines().map(str::trim_end).filter(|line| !line.is_empty()) {
+        match line.split_once(':').map_or(line, |(name, _)| name) {
+            "a=candidate" | "a=end-of-candidates" => continue,
+            "a=ice-ufrag" => out += &format!("a=ice-ufrag:{ufrag}"),
+            "a=ice-pwd" => out += &format!("a=ice-pwd:{password}"),
+            _ => out += line,
+        }
+        out += "\r\n";
+    }
+    out
+}
+
+/// What an answer says of ICE, as a fragment: our credentials and candidates, which stand for all sections, as they are bundled.
+pub(crate) fn of_answer(answer: &str) -> String {
+    let lines = || answer.lines().map(str::trim_end);
+    let first = |name: &str| lines().find(|line| line.starts_with(name));
+    let section = ["a=ice-ufrag:", "a=ice-pwd:", "m=", "a=mid:"]
+        .into_iter()
+        .filter_map(first);
+    let bundled = lines().skip_while(|line| !line.starts_with("m=")).skip(1);
+    let candidates = bundled
+        .take_while(|line| !line.starts_with("m="))
+        .filter(|line| line.starts_with("a=candidate:"));
+    let mut out = String::new();
+    for line in section.chain(candidates).chain(["a=end-of-candidates"]) {
+        out += line;
+        out += "\r\n";
+    }
+    out
+}
+
+/// The fragment that answers a viewer's restart of ICE: new credentials, and where to find us.
+pub(crate) fn of_doors(ufrag: &str, password: &str, doors: &Doors) -> String {
+    format!(
+        "a=ice-lite\r\na=ice-ufrag:{ufrag}\r\na=ice-pwd:{password}\r\n{}a=end-of-candidates\r\n",
+        doors.lines()
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn fragments() {
+        let text = "a=ice-ufrag:abcd\r\na=ice-pwd:0123456789012345678901\r\nm=audio 9 RTP/AVP 0\r\na=mid:0\r\n\
+                    a=candidate:1 1 udp 1 192.0.2.1 5000 typ host\r\na=end-of-candidates\r\n";
+        let fragment = Fragment::parse(text, 1_000).unwrap();
+        assert_eq!(
+            (fragment.ufrag.as_deref(), fragment.candidates.len()),
+            (Some("abcd"), 1)
+        );
+        assert_eq!(fragment.candidates[0].0.as_deref(), Some("0"));
+        let restarts = |known| fragment.restart(known).map(|new| new.is_some());
+        assert_eq!((restarts("abcd"), restarts("old1")), (Ok(false), Ok(true)));
+        for (text, expect) in [
+            ("a=end-of-candidates", Some(false)),
+            ("a=ice-ufrag:old1", Some(false)),
+            ("a=ice-ufrag:new1", None),
+            ("a=ice-pwd:0123456789012345678901", None),
+        ] {
+            let fragment = Fragment::parse(text, 1_000).unwrap();
+            let restarts = fragment.restart("old1").ok().map(|new| new.is_some());
+            assert_eq!(restarts, expect, "{text}");
+        }
+        for bad in ["nonsense", "a=ice-ufrag:a", "a=ice-pwd:short"] {
+            assert!(Fragment::parse(bad, 1_000).is_err(), "{bad}");
+        }
+        assert_eq!(Fragment::parse(text, 10), Err(MediaError::TooLarge(10)));
+    }
+
+    #[test]
+    fn a_restart_changes_credentials_and_nothing_else() {
+        let old = "v=0\r\na=ice-ufrag:old1\r\na=ice-pwd:old-password\r\nm=video 9 UDP/TLS/RTP/SAVPF 96\r\na=mid:0\r\n";
+        let found = format!("{old}a=candidate:1 1 udp 1 127.0.0.1 9 typ host\r\na=end-of-candidates\r\n");
+        let new = old.replace("old1", "new1").replace("old-password", "new-password");
+        assert_eq!(restarted(&found, "new1", "new-password"), new);
+    }
+
+    #[test]
+    fn a_fragment_has_what_the_answer_says_of_ice() {
+        let host = |port| format!("a=candidate:1 1 udp 1 127.0.0.1 {port} typ host\r\n");
+        let credentials = "a=ice-ufrag:ours\r\na=ice-pwd:9876543210987654321098\r\n";
+        let section = |mid| format!("m=video 9 UDP/TLS/RTP/SAVPF 96\r\na=mid:{mid}\r\n");
+        let answer = format!(
+            "v=0\r\na=group:BUNDLE 0 1\r\n{}{credentials}a=rtcp-mux\r\n{}{}{credentials}{}",
+            section(0),
+            host(1),
+            section(1),
+            host(2)
+        );
+        let expect = format!("{credentials}{}{}a=end-of-candidates\r\n", section(0), host(1));
+        assert_eq!(of_answer(&answer), expect);
+        let read = Fragment::parse(&expect, 1_000).unwrap();
+        assert_eq!((read.ufrag.as_deref(), read.candidates.len()), (Some("ours"), 1));
+    }
+}

@@ -1,0 +1,301 @@
+//! Rubbish: every parser of ours gets messages that are nearly right, with bytes changed, cut off, repeated.
+//!
+//! ```text
+//!   a valid message --> a few edits --> parser --> no panic, nothing read that isn't there, no more work than bytes
+//! ```
+//!
+//! Random bytes alone would end at the first check of most parsers. What a node does when such things come to its ports is
+//! `tests/rubbish.rs`.
+
+#![allow(clippy::unwrap_used)]
+
+use crate::net::tcp;
+use crate::net::tcp_queue::Queue;
+use crate::signaling::candidates::Doors;
+use crate::signaling::publisher_offer;
+use crate::signaling::sdp::Offer;
+use crate::signaling::subscriber_answer::{self, Ours, Ssrcs};
+use crate::signaling::trickle_ice::Fragment;
+use crate::stream::capture_time::ACT_URI;
+use crate::subscriber::rtcp::{self, Ask};
+use crate::testing::fixtures::offer;
+use crate::transport::{Agent, stun};
+use forward::Codec;
+use forward::rtp::{Extensions, Header, Stamp, rewrite};
+use forward::trunk::Frame;
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+use std::sync::LazyLock;
+
+/// One thing that happens to a message.
+#[derive(Clone, Debug)]
+enum Edit {
+    Change(Index, u8),
+    /// A length field that lies, as a rule.
+    Word(Index, u16),
+    Cut(Index),
+    Remove(Index, usize),
+    Repeat(Index, usize, usize),
+}
+
+impl Edit {
+    fn apply(&self, bytes: &mut Vec<u8>) {
+        if bytes.is_empty() {
+            return;
+        }
+        match self {
+            Edit::Change(at, byte) => {
+                let at = at.index(bytes.len());
+                bytes[at] = *byte;
+            }
+            Edit::Word(at, word) => {
+                let at = at.index(bytes.len());
+                for (place, byte) in bytes[at..].iter_mut().zip(word.to_be_bytes()) {
+                    *place = byte;
+                }
+            }
+            Edit::Cut(at) => bytes.truncate(at.index(bytes.len())),
+            Edit::Remove(at, length) => {
+                let at = at.index(bytes.len());
+                bytes.drain(at..bytes.len().min(at + length));
+            }
+            Edit::Repeat(at, length, times) => {
+                let at = at.index(bytes.len());
+                let part = bytes[at..bytes.len().min(at + length)].repeat(*times);
+                bytes.splice(at..at, part);
+            }
+        }
+    }
+}
+
+fn edit() -> impl Strategy<Value = Edit> {
+    prop_oneof![
+        (any::<Index>(), any::<u8>()).prop_map(|(at, byte)| Edit::Change(at, byte)),
+        (any::<Index>(), select(vec![0, 1, 3, 0x7fff, 0xffff])).prop_map(|(at, word)| Edit::Word(at, word)),
+        any::<Index>().prop_map(Edit::Cut),
+        (any::<Index>(), 1..40usize).prop_map(|(at, length)| Edit::Remove(at, length)),
+        (any::<Index>(), 1..40usize, 1..40usize).prop_map(|(at, length, times)| Edit::Repeat(at, length, times)),
+    ]
+}
+
+/// One of these messages, nearly.
+fn nearly(messages: Vec<Vec<u8>>) -> impl Strategy<Value = Vec<u8>> {
+    (select(messages), prop::collection::vec(edit(), 1..5)).prop_map(|(mut bytes, edits)| {
+        edits.iter().for_each(|edit| edit.apply(&mut bytes));
+        bytes
+    })
+}
+
+fn agent(name: &str) -> Agent {
+    Agent {
+        ufrag: name.into(),
+        password: format!("{name}-0123456789abcdefghijk"),
+    }
+}
+
+static QUESTION: LazyLock<Vec<u8>> = LazyLock::new(|| stun::question([7; 12], &agent("ours"), &agent("theirs")));
+static ANSWER: LazyLock<Vec<u8>> = LazyLock::new(|| {
+    let from = "192.0.2.1:5000".parse().unwrap();
+    stun::request(&QUESTION)
+        .unwrap()
+        .answer(from, &agent("theirs").password)
+});
+
+/// What is signed of a STUN message: all before its integrity, but for the length.
+fn signed(bytes: &[u8]) -> Vec<u8> {
+    let end = bytes.len() - 8 - 24;
+    [&bytes[..2], &bytes[4..end]].concat()
+}
+
+fn compounds() -> Vec<Vec<u8>> {
+    let report = rtcp::Report {
+        ssrc: 9,
+        ntp: 1 << 40,
+        timestamp: 3,
+        packets: 4,
+        octets: 5,
+    };
+    let nack = [
+        0x81, 205, 0, 4, 0, 0, 0, 1, 0, 0, 0, 7, 0, 5, 0x80, 1, 0, 90, 0xff, 0xff,
+    ];
+    let pli = [0x81, 206, 0, 2, 0, 0, 0, 1, 0, 0, 0, 7];
+    let fir = [0x84, 206, 0, 4, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 7, 1, 0, 0, 0];
+    let mut receiver = vec![0x81, 201, 0, 7, 0, 0, 0, 1];
+    receiver.extend_from_slice(&[3; 24]);
+    let all = [&receiver[..], &nack, &pli, &fir].concat();
+    vec![rtcp::sender_report(report), all, [&receiver[..], &nack].concat()]
+}
+
+fn packets() -> Vec<Vec<u8>> {
+    let plain = vec![0x80, 96, 0, 7, 0, 0, 0, 9, 0, 0, 0, 1, 0x90, 0x80, 1, 0];
+    let one_byte = [0xbe, 0xde, 0, 2, 0x31, 1, 2, 0x40, 9, 0, 0, 0];
+    let two_byte = [0x10, 0x00, 0, 2, 3, 2, 1, 2, 4, 1, 9, 0];
+    let with = |extension: &[u8]| {
+        let mut raw = plain.clone();
+        raw[0] |= 0x10;
+        raw.splice(12..12, extension.iter().copied());
+        raw
+    };
+    let mut padded = plain.clone();
+    padded[0] |= 0x20;
+    padded.extend_from_slice(&[0, 0, 3]);
+    let mut sources = plain.clone();
+    sources[0] |= 2;
+    sources.splice(12..12, [5; 8]);
+    vec![with(&one_byte), with(&two_byte), padded, sources, plain]
+}
+
+/// Payloads that start a keyframe, of each codec, with all that can lead them.
+fn payloads() -> Vec<Vec<u8>> {
+    vec![
+        vec![0x90, 0xf0, 0x81, 1, 2, 3, 0x10, 2, 0, 0x9d, 1, 0x2a],
+        vec![24, 0, 3, 0x67, 1, 2, 0, 2, 0x68, 1, 0, 2, 0x65, 1],
+        vec![28, 0x85, 1, 2, 3],
+        vec![0xaa, 0x81, 2, 0, 0x18, 1, 2, 3, 4, 0x90, 1, 2],
+        vec![0x18, 0x0a, 11, 0, 0, 0, 0x24, 0xc4, 0xff, 0xdf, 0x3f, 0, 0x32, 2, 1, 2],
+    ]
+}
+
+fn frames() -> Vec<Vec<u8>> {
+    let line = forward::capture::Line {
+        rtp: 1,
+        at: -2,
+        rate: 90_000,
+    };
+    let (stream, track) = (2, 3);
+    let frames = [
+        Frame::Media {
+            epoch: 1,
+            stream,
+            track,
+            sequence: 4,
+            stamp: 5,
+            rtp: b"rtp",
+        },
+        Frame::Nack {
+            stream,
+            track,
+            sequences: vec![1, 2, u32::MAX],
+        },
+        Frame::Keyframe { stream, track },
+        Frame::Ping { stamp: 9 },
+        Frame::Capture {
+            stream,
+            track,
+            line,
+            legs: vec![3, 4],
+        },
+        Frame::Time { asked: 7, read: -8 },
+    ];
+    let encode = |frame: &Frame<'_>| {
+        let mut out = Vec::new();
+        frame.encode(&mut out);
+        out
+    };
+    frames.iter().map(encode).collect()
+}
+
+fn offers() -> Vec<Vec<u8>> {
+    let obs = publisher_offer::tests::obs(publisher_offer::tests::OBS_H264);
+    let extension = format!("a=extmap:5 {ACT_URI}\r\n");
+    vec![offer().into(), obs.into(), (offer() + &extension).into()]
+}
+
+/// Reads TCP frames out of these bytes until one isn't whole.
+fn unframe(mut bytes: &[u8]) -> Vec<Vec<u8>> {
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    runtime.block_on(async {
+        let (mut frames, mut buffer) = (Vec::new(), vec![0; 2_048]);
+        while let Some(length) = tcp::one(&mut bytes, &mut buffer).await {
+            frames.push(buffer[..length].to_vec());
+        }
+        frames
+    })
+}
+
+proptest! {
+    #[test]
+    fn stun_is_authentic_only_as_it_was_signed(question in nearly(vec![QUESTION.clone()]), answer in nearly(vec![ANSWER.clone()])) {
+        let password = agent("theirs").password;
+        if let Some(request) = stun::request(&question)
+            && request.is_authentic(&question, &password)
+        {
+            prop_assert_eq!((request.local_ufrag(), request.nominated), ("theirs", false));
+            prop_assert!([&question[..2], &question[4..]].concat().starts_with(&signed(&QUESTION)));
+        }
+        if let Some(number) = stun::answered(&answer, &password) {
+            prop_assert_eq!(number, [7; 12]);
+            prop_assert!([&answer[..2], &answer[4..]].concat().starts_with(&signed(&ANSWER)));
+        }
+    }
+
+    #[test]
+    fn feedback_asks_for_no_more_than_it_has_room_for(bytes in nearly(compounds())) {
+        let asks = rtcp::read(&bytes);
+        let numbers = |ask: &Ask| if let Ask::Nack { numbers, .. } = ask { numbers.len() } else { 1 };
+        let sum: usize = asks.iter().map(numbers).sum();
+        // Four bytes ask for 17 packets at most.
+        prop_assert!(sum <= bytes.len() / 4 * 17, "{} of {} bytes", sum, bytes.len());
+    }
+
+    #[test]
+    fn a_packets_parts_lie_inside_and_can_be_sent_on(raw in nearly(packets())) {
+        if let Ok(header) = Header::parse(&raw) {
+            prop_assert!(header.payload.end <= raw.len());
+            let elements: usize = header.elements(&raw).map(|(_, data)| data.len() + 1).sum();
+            prop_assert!(elements <= raw.len());
+            let stamp = Stamp { payload_type: 96, sequence: 1, timestamp: 2, ssrc: 3, transport: None };
+            let mut out = Vec::new();
+            rewrite(&raw, &header, stamp, &Extensions::NONE.map(3, 1).map(4, 2), &mut out);
+            let again = Header::parse(&out).unwrap();
+            prop_assert_eq!(&out[again.payload], &raw[header.payload]);
+        }
+    }
+
+    #[test]
+    fn any_payload_is_looked_at(payload in nearly(payloads())) {
+        for codec in Codec::ALL {
+            codec.starts_keyframe(&payload);
+        }
+    }
+
+    #[test]
+    fn a_trunks_frame_is_read_as_it_would_be_written(bytes in nearly(frames())) {
+        if let Some(frame) = Frame::decode(&bytes) {
+            let mut out = Vec::new();
+            frame.encode(&mut out);
+            prop_assert_eq!(out, bytes);
+        }
+    }
+
+    #[test]
+    fn an_offer_is_refused_or_answered_line_by_line(bytes in nearly(offers())) {
+        let text = String::from_utf8_lossy(&bytes);
+        let _ = Fragment::parse(&text, 65_536);
+        if let Ok(offer) = Offer::parse(&text, 65_536) {
+            if publisher_offer::kinds(&offer).is_ok() {
+                let _ = publisher_offer::engine(&publisher_offer::formats(&offer));
+            }
+            let doors = Doors { udp: vec!["192.0.2.1:5000".parse().unwrap()], tcp: Vec::new() };
+            let (ufrag, password, fingerprint) = ("ours", "9876543210987654321098", "AA:BB");
+            let ours = Ours { ufrag, password, fingerprint, doors: &doors, ssrcs: Ssrcs::from(8), wanted: None };
+            if let Ok((sdp, _)) = subscriber_answer::answer(&offer, &ours, true) {
+                // What we repeat of the offer adds no lines of its own.
+                let whole = |line: &str| line.as_bytes().get(1) == Some(&b'=') && !line.contains(char::is_control);
+                prop_assert!(sdp.split_terminator("\r\n").all(whole), "{}", sdp);
+                prop_assert_eq!(sdp.matches("\r\nm=").count(), offer.sections.len());
+            }
+        }
+    }
+
+    #[test]
+    fn tcp_frames_come_out_as_they_went_in(datagrams in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..60), 0..8), edits in prop::collection::vec(edit(), 0..3)) {
+        let (mut queue, mut bytes) = (Queue::new(4_096), Vec::new());
+        prop_assert!(datagrams.iter().all(|datagram| queue.push(datagram)));
+        queue.take(&mut bytes);
+        prop_assert_eq!(unframe(&bytes), datagrams);
+        edits.iter().for_each(|edit| edit.apply(&mut bytes));
+        let read: usize = unframe(&bytes).iter().map(|frame| frame.len() + 2).sum();
+        prop_assert!(read <= bytes.len());
+    }
+}

@@ -1,0 +1,9 @@
+//! Fixtures, crate-wide tests and the send path benchmark.
+
+#[cfg(feature = "bench")]
+pub mod bench;
+pub(crate) mod fixtures;
+#[cfg(test)]
+mod fuzz;
+#[cfg(test)]
+mod no_alloc;
