@@ -1,7 +1,7 @@
-//! What a packet costs on its way to a viewer, and what a second thread wins: `cargo bench -p sfu --features bench`.
+//! Send path cost per packet, and the speedup from a second thread: `cargo bench -p sfu --features bench`.
 //!
-//! By turns, five rounds, medians. Beside each round stands what two threads win at plain arithmetic, as two cores of a machine
-//! are seldom twice one. Ends with a line of JSON.
+//! It reports medians of five interleaved rounds. Each round also measures the two-thread speedup of pure computation,
+//! because two cores are rarely twice as fast as one. The last line of output is JSON.
 
 #![allow(clippy::print_stdout)]
 
@@ -18,13 +18,12 @@ const SHOW: Show = Show {
     pictures: 600,
 };
 
-/// Packets a second that so many threads send.
 fn packets_per_s(threads: usize) -> Result<f64, sfu::MediaError> {
     let sent = send(&Show { threads, ..SHOW })?;
     Ok(sent.packets as f64 / sent.took.as_secs_f64())
 }
 
-/// Digests a second that so many threads make.
+/// SHA-256 throughput with the given number of threads.
 fn digests_per_s(threads: usize) -> f64 {
     const FOR: Duration = Duration::from_millis(500);
     let work = || {

@@ -1,13 +1,13 @@
-//! Media alone: two nodes in two regions in one process, a page to publish and watch with a browser, no auction.
+//! The SFU without the auction service: two nodes in two regions in one process, and a web page to publish and watch.
 //!
 //! ```text
 //!   cargo run -p sfu --example solo -- [--clip]      then open the URL that it prints
-//!   /?publish   the browser sells: a drawn counter by WHIP     (or --clip: the synthetic seller does)
+//!   /?publish   publishes a canvas counter over WHIP     (--clip starts a synthetic publisher instead)
 //!   /           a viewer at the origin;   /?far   a viewer at the relay in the other region
 //! ```
 //!
-//! The page shows, and keeps in `window.seen`, what it measured: ms from the offer to the first picture, pictures
-//! decoded, and the picture's number as read from the drawn bar code.
+//! The page shows its measurements and keeps them in `window.seen`: the time from the offer to the first frame, the
+//! frames decoded, and the frame number read from the bar code in the video.
 
 #![allow(clippy::print_stdout)]
 
@@ -106,7 +106,6 @@ async fn node(id: u64, region: &str) -> outcome::Result<(Media, watch::Sender<Ve
     Ok((media, peers, peer))
 }
 
-/// Any error ends an example.
 mod outcome {
     pub(crate) type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 }

@@ -1,12 +1,10 @@
-//! What a node tells its media plane when it starts: plain values, all with defaults, none read from the environment.
-//!
-//! Every queue of this crate has its bound here, so that an operator (and a reader) finds them in one place.
+//! The SFU's configuration. Every option has a default, and every queue in the crate has its limit here.
 
 use crate::record::Recording;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-/// How the media plane of one node runs.
+/// Configuration of one node's SFU.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// This node's id.
@@ -15,58 +13,59 @@ pub struct Options {
     pub region: String,
     /// Address that all media sockets bind to.
     pub ip: IpAddr,
-    /// A second one, of the other family (IPv6, as a rule): viewers are told both.
+    /// A second bind address of the other family (usually IPv6). Viewers get candidates for both.
     pub ip_also: Option<IpAddr>,
-    /// Address that is written into SDP answers, and told to other nodes for their trunks; absent: `ip`. With `ip_also` it stands
-    /// for the one of its own family.
+    /// Public address for SDP answers and for other nodes' trunks. Defaults to `ip`. With `ip_also`, it replaces only
+    /// the address of its own family.
     pub announce: Option<IpAddr>,
-    /// The one UDP port of all viewers; 0 takes a free one.
+    /// UDP port shared by all viewers. 0 picks a free port.
     pub udp_port: u16,
-    /// The first UDP port of publishers, each of which has one of its own: `publishers_max` in a row. 0 takes free ones.
+    /// First of `publishers_max` consecutive UDP ports, one per publisher. 0 picks free ports.
     pub publisher_port: u16,
-    /// The one TCP port of viewers whose networks let no UDP through; 0 takes a free one, absent: none.
+    /// ICE-TCP port for viewers whose networks block UDP. 0 picks a free port; `None` disables ICE-TCP.
     pub tcp_port: Option<u16>,
-    /// TCP connections of viewers, those included that haven't proven yet whose they are: the oldest of these is closed for another.
+    /// Maximum ICE-TCP connections. At the limit, the oldest unauthenticated one is evicted.
     pub tcp_connections_max: usize,
-    /// Bytes that wait for one TCP connection; what comes on top of them is lost until they are gone.
+    /// Send queue of one TCP connection, in bytes. After an overflow, media is dropped until the queue drains.
     pub tcp_buffer: usize,
-    /// The UDP port of the trunks to other nodes; 0 takes a free one.
+    /// UDP port for trunks to other nodes. 0 picks a free port.
     pub trunk_port: u16,
-    /// Threads that send to viewers. One more does handshakes, so that a storm of joins never holds back a picture.
+    /// Threads that send to viewers. An additional thread runs handshakes, so that a burst of joins cannot delay
+    /// frames.
     pub lanes: usize,
-    /// Inputs (datagrams, wakes, arrivals) that may wait for one lane; more are dropped and counted.
+    /// Capacity of each worker's input queue. Inputs beyond it are dropped and counted.
     pub lane_queue: usize,
-    /// A lane that takes longer than this to give a picture to all its viewers, mostly and for seconds, has too much to send: they
-    /// get less, and newcomers are refused with `busy` when all lanes have.
+    /// A worker is overloaded if, for several seconds, most frames take longer than this to reach all its viewers. Its
+    /// viewers then drop a layer. If all workers are overloaded, new viewers are refused with `busy`.
     pub stay_max: Duration,
-    /// Viewers that this node takes; more are refused with `busy`.
+    /// Maximum viewers. Further ones are refused with `busy`.
     pub viewers_max: usize,
-    /// Publishers that this node takes.
+    /// Maximum publishers.
     pub publishers_max: usize,
-    /// Auctions whose video this node carries at once.
+    /// Maximum auctions whose streams this node carries at once.
     pub stages_max: usize,
-    /// Bytes of an SDP offer or fragment.
+    /// Maximum size of an SDP offer or fragment, in bytes.
     pub sdp_max: usize,
-    /// Packets kept per track for NACK and instant join; a power of two.
+    /// Packets cached per track for NACKs and GOP replay. Must be a power of two.
     pub ring_packets: usize,
-    /// A keyframe older than this isn't replayed to a newcomer: a fresh one is asked for.
+    /// Maximum age of a GOP that is replayed to a new viewer. Beyond it, a keyframe is requested.
     pub replay_age: Duration,
-    /// The seller is asked for a keyframe at most once in this time.
+    /// Minimum interval between keyframe requests to the publisher.
     pub keyframe_gap: Duration,
-    /// A viewer that sends nothing (no ICE consent) for this long is gone.
+    /// ICE consent timeout: a viewer that sends nothing for this long is removed.
     pub viewer_silence: Duration,
-    /// A handshake that takes longer than this is given up.
+    /// Timeout for the ICE and DTLS handshake.
     pub handshake_max: Duration,
-    /// The stream is down when its publisher's ICE has been lost for this long.
+    /// A stream goes down once its publisher's ICE has been disconnected for this long.
     pub publisher_grace: Duration,
-    /// How long a relay's subscription lives without renewal.
+    /// Lifetime of a relay's subscription without renewal.
     pub lease: Duration,
-    /// A parent that is silent for this long, while media is due, is left for its spare. Each relay hears from its parent at least
-    /// each 20 ms.
+    /// A relay fails over to its standby after this much silence from a parent that should be sending. Parents send a
+    /// keepalive every 20 ms.
     pub trunk_silence: Duration,
-    /// Kernel buffer of each media socket, bytes.
+    /// Kernel buffer size of each media socket, in bytes.
     pub socket_buffer: usize,
-    /// How streams are recorded that come in here; absent: they aren't.
+    /// Recording of streams published to this node. `None` disables it.
     pub record: Option<Recording>,
 }
 
@@ -106,27 +105,27 @@ impl Default for Options {
 }
 
 impl Options {
-    /// The address that viewers are told, once the socket has its port.
+    /// The address to advertise for a bound socket.
     pub(crate) fn announced(&self, bound: SocketAddr) -> SocketAddr {
-        // A lone socket of IPv6 may take IPv4 too: there the operator knows best.
+        // A single IPv6 socket may be dual-stack, so the configured address is used whatever its family.
         let fits = |announce: &IpAddr| self.ip_also.is_none() || announce.is_ipv4() == bound.is_ipv4();
         let ip = self.announce.filter(fits);
         SocketAddr::new(ip.unwrap_or(bound.ip()), bound.port())
     }
 }
 
-/// Another node's media plane, as the cluster map knows it. The list that a node is given holds all nodes of the map, itself
-/// included or not: a node's place in the relays' tree doesn't change when another dies.
+/// Another node's SFU, as listed in the cluster map. The peer list includes nodes that are down, so that a failure does
+/// not change the other nodes' positions in the relay tree. It may or may not include this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
-    /// Its id.
+    /// Node id.
     pub node: u64,
-    /// Its media region.
+    /// Media region.
     pub region: String,
-    /// Its trunk socket.
+    /// Address of its trunk socket.
     pub trunk: SocketAddr,
     /// `host:port` or URL of its gRPC server.
     pub grpc: String,
-    /// It may relay to others: it is alive, and isn't being drained.
+    /// Whether it may serve as a relay: it is alive and not draining.
     pub is_up: bool,
 }

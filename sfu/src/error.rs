@@ -1,33 +1,33 @@
-//! Why a media request was refused: one enum, each with a stable code, so that the edge can make a problem of it.
+//! The SFU's errors. Each `MediaError` has a stable code, which the router returns in its problem responses.
 
-/// A request that the media plane can't serve.
+/// Why a media request failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MediaError {
-    /// The SDP isn't SDP, or lacks what WebRTC needs (ICE credentials, a fingerprint, a bundle).
+    /// The SDP is malformed or lacks something WebRTC requires (ICE credentials, a fingerprint, BUNDLE).
     #[error("the SDP can't be used: {0}")]
     BadSdp(&'static str),
-    /// Longer than `Options::sdp_max`.
+    /// The SDP is longer than `Options::sdp_max`.
     #[error("the SDP is longer than {0} bytes")]
     TooLarge(usize),
-    /// Nothing in the offer that we speak: VP8, H.264, VP9 or AV1, and Opus.
+    /// The offer has no supported codec: VP8, H.264, VP9, AV1 or Opus.
     #[error("no codec in common: {0}")]
     NoCodec(&'static str),
-    /// No such session, or it is over.
+    /// The session does not exist or has ended.
     #[error("no such media session")]
     NotFound,
-    /// A bound of this node is reached.
+    /// The node has reached the named limit.
     #[error("this node is full: {0}")]
     Busy(&'static str),
-    /// Asked of a session that can't do it.
+    /// The operation is not supported.
     #[error("not supported here: {0}")]
     Unsupported(&'static str),
-    /// The media plane is shutting down, or a part of it failed; the operator's log says more.
+    /// The SFU is shutting down or failed internally.
     #[error("media is unavailable: {0}")]
     Unavailable(String),
 }
 
 impl MediaError {
-    /// The code of the problem, as in `docs/api/http.md`.
+    /// The problem code, as listed in `docs/api/http.md`.
     pub fn code(&self) -> &'static str {
         match self {
             MediaError::BadSdp(_) | MediaError::NoCodec(_) => "bad_request",
@@ -40,18 +40,18 @@ impl MediaError {
     }
 }
 
-/// What went wrong here, and not by the request.
+/// Wraps an internal failure, as opposed to a bad request.
 pub(crate) fn unavailable(error: impl std::fmt::Display) -> MediaError {
     MediaError::Unavailable(error.to_string())
 }
 
-/// A relay could not be reached, or refused.
+/// Why a call to another node's relay service failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ControlError {
-    /// No answer from the peer.
+    /// The peer did not respond.
     #[error("node {0} is unreachable: {1}")]
     Unreachable(u64, String),
-    /// It answered, and won't serve us.
+    /// The peer rejected the request.
     #[error("refused: {0}")]
     Refused(String),
 }

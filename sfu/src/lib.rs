@@ -1,23 +1,33 @@
-//! The media plane: a seller's video in (WHIP), the crowd's video out (WHEP), relays between nodes.
+//! The selective forwarding unit (SFU): WHIP ingest, WHEP egress, and cascading between nodes.
 //!
 //! ```text
-//!   seller --WHIP--> ingest --> stage --> lanes --> viewers       node A, the origin
-//!                                 |
-//!                                 '--> trunk (one encrypted UDP flow per node pair)
-//!                                        |
-//!                                        v
-//!                              pull --> stage --> lanes --> viewers    node B, a relay: one copy for its whole region
+//!   seller --WHIP--> publisher --> stream --> workers --> viewers              node A, the origin
+//!                                    |
+//!                                    '--> trunk (one encrypted UDP flow per node pair)
+//!                                           |
+//!                                           v
+//!                                         relay --> stream --> workers --> viewers     node B, a relay for its region
 //! ```
 //!
-//! A `stage` is one auction's video at this node: its tracks, each with one shared ring of packets from which
-//! everything is served: live packets, retransmissions to viewers and to other nodes, the picture group that a
-//! newcomer starts with. Where its packets come from (a publisher here, or a relay) is the stage's only difference
-//! between an origin and a relay.
+//! A `StreamHub` holds one auction's stream on this node. Each of its tracks has one shared ring buffer, which serves
+//! live packets, retransmissions to viewers and to other nodes, and the GOP that a new viewer starts with. An origin
+//! and a relay differ only in where the hub's packets come from.
 //!
-//! Media and auction know each other by events only: `StreamEvent` goes out, `Media::set_origin` comes in.
+//! | module | role |
+//! |---|---|
+//! | `media` | the public handle, which starts and connects everything else |
+//! | `publisher` | WHIP peer connections |
+//! | `relay` | leases and trunks between nodes |
+//! | `worker` | threads that own viewers, and the demultiplexer that feeds them |
+//! | `subscriber` | per-viewer forwarding: downtracks, simulcast layers, RTCP |
+//! | `transport` | per-viewer ICE-lite, DTLS and SRTP |
+//! | `record` | remuxing to fragmented MP4 |
+//! | `stream` | tracks and their ring buffers |
+//! | `signaling`, `net` | SDP; sockets |
 //!
-//! Deliberately absent: HTTP (the edge speaks WHIP and WHEP and calls `Media`), tokens, decoding, mixing.
-//! The packet path's rules are values in `forward`; this crate owns their sockets, threads and clocks.
+//! The SFU and the auction are coupled only by events: `StreamEvent` goes out and `Media::set_origin` comes in. HTTP
+//! and authorization belong to the router, and nothing is decoded or mixed. The packet logic is in the pure `forward`
+//! crate; this crate owns the sockets, threads and clocks.
 
 mod config;
 mod error;

@@ -1,4 +1,4 @@
-//! `Media`: the handle by which the rest of a node uses the media plane, and the whole that it holds together.
+//! `Media`, the SFU's public handle. It starts the sockets, workers and relay, and owns the table of stream hubs.
 
 mod lease;
 
@@ -38,31 +38,31 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// How often leases and idle stages are looked at.
+/// Interval at which expired leases and idle hubs are removed.
 const SWEEP: Duration = Duration::from_millis(250);
-/// How often a node that is about to end looks whether anybody is left.
+/// Interval at which a draining node checks for remaining sessions.
 const EMPTY_LOOK: Duration = Duration::from_millis(20);
 
 /// The answer to a WHIP or WHEP offer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// The session: an unguessable name, and the capability to patch and end it.
+    /// Unguessable session id. Knowing it authorizes patching and ending the session.
     pub session: String,
     /// SDP answer.
     pub sdp: String,
 }
 
-/// What the auction should know of its seller's stream.
+/// A change in a seller's stream, to be reported to the auction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StreamEvent {
-    /// A publisher's first packet came in at this node.
+    /// A publisher's first packet arrived at this node.
     Up {
         /// The auction.
         auction: String,
         /// The stream's id, new for each publication.
         stream: String,
     },
-    /// The publisher is gone (its connection was lost for `publisher_grace`, or it said so) and no other took over.
+    /// The publisher ended its session or was disconnected for `publisher_grace`, and no other has taken over.
     Down {
         /// The auction.
         auction: String,
@@ -71,41 +71,41 @@ pub enum StreamEvent {
     },
 }
 
-/// One auction's video at this node, in numbers.
+/// Counters for one auction's stream on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamStats {
     /// The auction.
     pub auction: String,
     /// The publisher is connected to this node.
     pub origin: bool,
-    /// Viewers here, those who are joining included.
+    /// Viewers on this node, including those still in their handshake.
     pub viewers: u64,
-    /// Packets of the stream that is up, all tracks.
+    /// Packets of the current stream, over all tracks.
     pub packets: u64,
-    /// Packets that never came by the trunk, after all retries.
+    /// Packets lost on the trunk after all retries.
     pub lost: u64,
-    /// Packets that didn't come by the trunk, and were had from a parity.
+    /// Packets lost on the trunk and recovered by FEC.
     pub mended: u64,
-    /// Pictures of the stream that is up.
+    /// Video frames of the current stream.
     pub frames: u64,
 }
 
-/// The media plane of this node; cheap to clone.
+/// Handle to this node's SFU. Cheap to clone.
 #[derive(Clone)]
 pub struct Media {
     inner: Arc<Inner>,
 }
 
-/// What `Media`'s parts share.
+/// State shared by all clones of `Media` and its tasks.
 pub(crate) struct Inner {
     pub(crate) options: Arc<Options>,
     pub(crate) carrier: Arc<Carrier>,
     pub(crate) publishers: Mutex<HashMap<String, Arc<Publisher>>>,
     pub(crate) berths: Berths,
-    /// Counts publications; starts at the wall clock's second, so that a restarted node goes on above.
+    /// Publication counter. It starts at the Unix time in seconds, so that it keeps increasing across restarts.
     pub(crate) epoch: AtomicU32,
     pub(crate) stop: CancellationToken,
-    /// Leases of relayed streams aren't renewed any more.
+    /// Cancelled when draining begins. Leases on relayed streams are then no longer renewed.
     retiring: CancellationToken,
     drain_began: OnceLock<Instant>,
     pub(crate) tasks: TaskTracker,
@@ -115,7 +115,7 @@ pub(crate) struct Inner {
     hooks: Arc<Vec<LaneHook>>,
     pulling: Arc<Pulling>,
     stages: Mutex<HashMap<String, Arc<Stage>>>,
-    /// Counts the stages made.
+    /// Incremented whenever a hub is created.
     carried: watch::Sender<u64>,
     events: mpsc::Sender<StreamEvent>,
     lanes: Mutex<Vec<JoinHandle<()>>>,
@@ -156,8 +156,8 @@ fn start_lanes(
 }
 
 impl Media {
-    /// Binds the sockets and starts lanes, trunk and sweeper. `peers`: the live nodes, as the cluster map has them.
-    /// `control`: how their relay services are reached (`TonicControl`).
+    /// Binds the sockets and starts the workers, the relay socket and the sweeper. `peers` follows the cluster map, and
+    /// `control` reaches the peers' relay services (normally a `TonicControl`).
     pub async fn start(
         options: Options,
         peers: watch::Receiver<Vec<Peer>>,
@@ -227,20 +227,20 @@ impl Media {
         Ok(Media { inner })
     }
 
-    /// WHIP: takes a seller's offer. A second publisher of the same auction takes over with its first packet.
+    /// Answers a WHIP offer. A second publisher for the same auction takes over with its first packet.
     pub async fn publish(&self, auction: &str, offer: &str) -> Result<Answer, MediaError> {
         refusal(self.inner.publish(auction, offer).await)
     }
 
-    /// WHEP: takes a viewer's offer. A stream that isn't up yet is waited for, connected; `origin` is the node that
-    /// takes the stream in, if the caller knows it (it counts until `set_origin` says more).
+    /// Answers a WHEP offer. If the stream is not up yet, the viewer connects and waits for it. `origin` is the node
+    /// that the auction names as the stream's origin.
     pub async fn watch(&self, auction: &str, origin: Option<u64>, offer: &str) -> Result<Answer, MediaError> {
         refusal(self.inner.watch(auction, origin, offer))
     }
 
-    /// Tells where an auction's stream comes in, and its id, as the auction's events say. A publisher here whose stream was
-    /// known to the auction ends when the seller turns up elsewhere. A stream that was named before isn't taken any more,
-    /// whoever still has it.
+    /// Sets the origin node and stream id that the auction's events report. Earlier streams are fenced off, even if
+    /// some node still offers them. A local publisher that the auction had confirmed is stopped when another node
+    /// becomes the origin.
     pub fn set_origin(&self, auction: &str, origin: Option<(u64, &str)>) {
         let stage = self.inner.stages.lock().get(auction).cloned();
         let Some(stage) = stage else { return };
@@ -251,20 +251,20 @@ impl Media {
         self.inner.set_origin(&stage, origin.map(|(node, _)| node));
     }
 
-    /// The stage of an auction whose stream of this name comes in at this node.
+    /// The auction's hub, if this node is the origin of `stream`.
     fn origin(&self, auction: &str, stream: &str) -> Option<Arc<Stage>> {
         let stage = self.inner.stages.lock().get(auction).cloned()?;
         let live = stage.live.load_full()?;
         (live.origin && live.id == stream).then_some(stage)
     }
 
-    /// Whether this stream of an auction comes in at this node.
+    /// Whether this node is the origin of `stream`.
     pub fn takes_in(&self, auction: &str, stream: &str) -> bool {
         self.origin(auction, stream).is_some()
     }
 
-    /// The auction counts this stream as gone, by another's word perhaps. A publisher here that still sends it ends: its seller
-    /// comes anew, and the auction hears of that.
+    /// Stops the local publisher of a stream that the auction considers down, possibly because another node reported
+    /// it. The seller then republishes, which raises a new `StreamEvent::Up`.
     pub fn give_up(&self, auction: &str, stream: &str) {
         let Some(stage) = self.origin(auction, stream) else {
             return;
@@ -275,13 +275,13 @@ impl Media {
         }
     }
 
-    /// Changes whenever this node comes to carry another auction's video (see `stats`), be it for viewers, a seller or other
-    /// nodes: from then on `set_origin` is to be told.
+    /// Changes whenever this node starts carrying another auction's stream (see `stats`). The caller must keep
+    /// `set_origin` up to date for that auction from then on.
     pub fn carried(&self) -> watch::Receiver<u64> {
         self.inner.carried.subscribe()
     }
 
-    /// Trickled candidates or an ICE restart (`application/trickle-ice-sdpfrag`).
+    /// Applies trickled candidates or an ICE restart (`application/trickle-ice-sdpfrag`).
     pub async fn patch(&self, session: &str, fragment: &str) -> Result<Option<String>, MediaError> {
         let fragment = refusal(Fragment::parse(fragment, self.inner.options.sdp_max))?;
         if let Some(viewer) = self.inner.edge.find(session) {
@@ -292,7 +292,7 @@ impl Media {
         refusal(publisher.patch(fragment).await)
     }
 
-    /// A viewer asks for a layer of the picture, where its seller sends several. It holds until the viewer asks for another.
+    /// Sets a viewer's simulcast layer preference, which applies until it is set again.
     pub fn choose(&self, session: &str, choice: Choice) -> Result<(), MediaError> {
         let viewer = self.inner.edge.find(session).ok_or(MediaError::NotFound);
         let viewer = refusal(viewer)?;
@@ -303,7 +303,7 @@ impl Media {
         }
     }
 
-    /// Ends a session, publisher's or viewer's.
+    /// Ends a publisher's or viewer's session.
     pub async fn end(&self, session: &str) -> Result<(), MediaError> {
         if let Some(viewer) = self.inner.edge.find(session) {
             self.inner.edge.give(viewer, Input::Leave { viewer });
@@ -314,12 +314,12 @@ impl Media {
         Ok(())
     }
 
-    /// What a viewer's RTP times stand for. None: no such viewer here, or nothing to see yet.
+    /// The capture time mapping for a viewer. `None` if the session is unknown or has no video yet.
     pub fn captured(&self, session: &str) -> Option<Captured> {
         self.inner.edge.shown(session)?.captured(self.inner.clock)
     }
 
-    /// What this node carries.
+    /// Counters for every stream that this node carries.
     pub fn stats(&self) -> Vec<StreamStats> {
         let stages: Vec<Arc<Stage>> = self.inner.stages.lock().values().cloned().collect();
         let mut stats: Vec<StreamStats> = stages.iter().map(|stage| stage_stats(stage)).collect();
@@ -327,30 +327,30 @@ impl Media {
         stats
     }
 
-    /// Where viewers' packets go.
+    /// Address of the viewers' UDP socket.
     pub fn udp_addr(&self) -> SocketAddr {
         self.inner.udp
     }
 
-    /// Where other nodes' trunks go.
+    /// Address of the trunk socket.
     pub fn trunk_addr(&self) -> SocketAddr {
         self.inner.trunk
     }
 
-    /// The service by which other nodes subscribe; mount it on the node's gRPC server.
+    /// The service through which other nodes subscribe. Mount it on the node's gRPC server.
     pub fn relay_service(&self) -> RelayServer {
         grpc::server(self.clone())
     }
 
-    /// This node is about to end: nodes that it relays to go to another parent, one by one and while it still feeds them. Streams
-    /// that come in here are served on.
+    /// Begins draining. Child relays move to other parents while this node still forwards to them. Streams published to
+    /// this node continue to be served.
     pub fn retire(&self) {
         self.inner.drain_began.get_or_init(Instant::now);
         self.inner.retiring.cancel();
     }
 
-    /// Waits until all viewers and sellers have gone, at most `patience`: those who were told that this node ends connect to
-    /// another one first.
+    /// Waits until all viewers and publishers have disconnected, at most `timeout`. Clients that were notified of the
+    /// shutdown connect to another node before they leave.
     pub async fn emptied(&self, patience: Duration) {
         let is_empty = || self.inner.edge.is_empty() && self.inner.publishers.lock().is_empty();
         poll_until(patience, is_empty).await;
@@ -370,7 +370,7 @@ impl Media {
         let edge = self.inner.edge.clone();
         let lanes = std::mem::take(&mut *self.inner.lanes.lock());
         let ended = tokio::task::spawn_blocking(move || {
-            // The joins lane first: it gives viewers to the others.
+            // The handshake worker stops first, because it passes viewers to the others.
             for lane in (0..=edge.media_lanes()).rev() {
                 edge.send(lane, Input::Stop);
             }
@@ -422,7 +422,7 @@ fn stage_stats(stage: &Stage) -> StreamStats {
         packets: tracks.iter().map(|t| t.packets.load(Ordering::Relaxed)).sum(),
         lost: tracks.iter().map(|t| t.lost.load(Ordering::Relaxed)).sum(),
         mended: tracks.iter().map(|t| t.mended.load(Ordering::Relaxed)).sum(),
-        // A picture that comes in several sizes is one.
+        // Simulcast layers carry the same frames, so take the maximum and not the sum.
         frames: tracks
             .iter()
             .map(|t| t.frames.load(Ordering::Relaxed))
@@ -431,7 +431,7 @@ fn stage_stats(stage: &Stage) -> StreamStats {
     }
 }
 
-/// Ends leases that weren't renewed, and forgets stages that nobody needs.
+/// Expires leases and removes idle hubs.
 async fn sweep(media: Weak<Inner>, stop: CancellationToken) {
     let mut tick = tokio::time::interval(SWEEP);
     loop {
@@ -456,7 +456,8 @@ async fn sweep(media: Weak<Inner>, stop: CancellationToken) {
 }
 
 impl Inner {
-    /// The auction's stage, made if need be; `enter` marks it as needed before anybody can sweep it away.
+    /// Gets or creates the auction's hub. `enter` runs under the table's lock, to mark the hub as in use before the
+    /// sweeper can remove it.
     fn stage<R>(&self, auction: &str, enter: impl FnOnce(&Arc<Stage>) -> R) -> Result<(Arc<Stage>, R), MediaError> {
         let mut stages = self.stages.lock();
         if self.stop.is_cancelled() {
@@ -482,7 +483,7 @@ impl Inner {
         self.drain_began.get().map(|began| began.elapsed().as_millis() as u64)
     }
 
-    /// Tells the auction; waits for room, so that no event is lost.
+    /// Emits a stream event. Waits for channel capacity, because events must not be lost.
     pub(crate) async fn tell(&self, event: StreamEvent) {
         tracing::info!(?event, "stream");
         if self.events.send(event).await.is_err() {
@@ -500,8 +501,8 @@ impl Inner {
         let session = format!("p-{}", name(20));
         let stream = format!("{}-{}", self.options.node, name(12));
         let (inner, offer) = (self.clone(), offer.to_owned());
-        // It goes on where nobody waits for the answer any more, and ends as one that nobody takes up: dropped in the middle it would
-        // leave its socket and its stage behind.
+        // Spawned for cancellation safety: dropping the future midway would leak the socket and the pin. If the caller
+        // is gone, the publisher ends by its handshake timeout.
         let answer = self.tasks.spawn(async move {
             let answer = ingest::publish(&inner, stage.clone(), session, stream, &offer).await;
             stage.pins.fetch_sub(1, Ordering::AcqRel);
@@ -545,7 +546,7 @@ impl Inner {
         let number = self.edge.admit(&session, &own, &peer)?;
         let viewer = Viewer::new(number, Box::new(transport), presence, legs, now);
         self.edge.show(number, &viewer.shown);
-        // Not waited for: a joins lane that is full is a node that is full.
+        // Do not block: a full handshake queue means that the node is at capacity.
         if !self
             .edge
             .offer(self.edge.media_lanes(), Input::Arrive(Box::new(viewer)))
@@ -558,7 +559,8 @@ impl Inner {
     }
 
     fn patch_viewer(&self, viewer: u64, fragment: &Fragment) -> Result<Option<String>, MediaError> {
-        // Candidates are of no use to a lite agent: it waits for checks. New credentials are a restart.
+        // An ICE-lite agent ignores remote candidates and waits for checks. Only new credentials matter: they restart
+        // ICE.
         let Some(known) = self.edge.peer(viewer) else {
             return Err(MediaError::NotFound);
         };
@@ -602,13 +604,13 @@ impl Inner {
                 tracing::info!(auction = %stage.auction, node, "stopping the publisher: the seller moved to another node");
                 held.stop.cancel();
             }
-            // Old news: our publisher's first packet is younger than what the auction says.
+            // Stale: the auction has not yet seen the local publisher's first packet.
             _ => {}
         }
     }
 }
 
-/// `length` characters of an id that nobody guesses.
+/// An unguessable URL-safe id of `length` characters.
 fn name(length: usize) -> String {
     secret(length).replace('+', "-").replace('/', "_")
 }

@@ -1,4 +1,4 @@
-//! The media plane's metrics: each is named, described and touched here, and nowhere else.
+//! The SFU's metrics. Each one is named, described and updated only in this file.
 
 use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 use std::time::{Duration, Instant};
@@ -22,7 +22,7 @@ const LAYERS: &str = "rushroom_media_layer_changes_total";
 const SPARED: &str = "rushroom_media_spared_layers";
 const RECORDED: &str = "rushroom_media_recorded_segments_total";
 
-/// Names and explains them to the recorder; called once, when the media plane starts.
+/// Registers the metrics' descriptions. Called once at startup.
 pub(crate) fn describe() {
     describe_counter!(
         PACKETS_IN,
@@ -93,7 +93,7 @@ pub(crate) fn describe() {
     show();
 }
 
-/// Shown before anything happens: an alert on a rise must see what it rose from.
+/// Exports the series at zero, so that an alert on an increase also sees the first one.
 fn show() {
     for way in [Way::Publisher, Way::Trunk] {
         packets_in(way, 0);
@@ -117,7 +117,7 @@ fn show() {
     let _ = histogram!(RESIDENCE);
 }
 
-/// What became of a recording's segment.
+/// Outcome of storing a recording segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Recorded {
     Stored,
@@ -139,7 +139,7 @@ pub(crate) fn recorded(outcome: Recorded) {
     counter!(RECORDED, "outcome" => outcome.name()).increment(1);
 }
 
-/// The two ways of a packet in and out.
+/// The kind of peer that a packet comes from or goes to: the `way` label.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Way {
     Publisher,
@@ -165,7 +165,7 @@ pub(crate) fn packets_out(way: Way, count: u64) {
     counter!(PACKETS_OUT, "way" => way.name()).increment(count);
 }
 
-/// For who sends many: the counter itself, found once.
+/// A handle for the send path to keep, which avoids a registry lookup per increment.
 pub(crate) fn packets_to_viewers() -> metrics::Counter {
     counter!(PACKETS_OUT, "way" => Way::Viewer.name())
 }
@@ -222,8 +222,8 @@ pub(crate) fn joined(took: Duration) {
     histogram!(JOIN).record(took.as_secs_f64());
 }
 
-/// How long packets stay here, as one lane sees it. Samples, as each record takes memory until it is collected; by a prime,
-/// so that it isn't the same viewers who are looked at.
+/// One worker's samples of how long packets stay on this node. It samples because each record takes memory until the
+/// next scrape. The interval is prime, so that the samples rotate over the viewers.
 pub(crate) struct Residence {
     histogram: metrics::Histogram,
     portions: u32,
@@ -239,7 +239,7 @@ impl Residence {
         }
     }
 
-    /// A viewer's portion is sent, whose first packet came `at`.
+    /// Notes a send to one viewer, whose oldest packet arrived `at`.
     pub(crate) fn portion(&mut self, at: Instant) {
         self.portions = (self.portions + 1) % Residence::ONE_IN;
         if self.portions == 0 {
@@ -248,12 +248,12 @@ impl Residence {
     }
 }
 
-/// A part of a picture's way to this node.
+/// A part of a frame's path to this node: the `leg` label.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum DelayLeg {
-    /// From its capture to whole at its origin.
+    /// From capture until the frame is complete at the origin.
     Uplink,
-    /// From whole at the parent to whole here.
+    /// From complete at the parent until complete on this node.
     Hop,
 }
 

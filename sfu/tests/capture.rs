@@ -1,4 +1,4 @@
-//! Sound in step with the picture: what an uplink or a trunk does to one track doesn't move it on the capture line.
+//! Lip sync: delaying one track on the uplink must not change its capture time in sender reports, even behind a relay.
 
 use crate::support::{Direct, Node, nodes, until};
 use async_trait::async_trait;
@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::UdpSocket;
 
-/// What the uplink holds sound back.
+/// Extra delay of audio on the uplink.
 const HELD: Duration = Duration::from_millis(80);
-/// Opus, as the synthetic seller numbers it.
+/// The synthetic publisher's Opus payload type.
 const OPUS: u8 = 111;
 
-/// A seller whose only way to its node holds its sound back, and the reports on it.
+/// Signaling that routes a publisher through a proxy which delays its audio RTP and RTCP.
 struct Uplink {
     inner: Direct,
     held: Duration,
@@ -23,7 +23,7 @@ struct Uplink {
 #[async_trait]
 impl Signal for Uplink {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
-        // Without candidates in the offer the node can't find a way around the wire.
+        // Strip the candidates so that the node cannot bypass the proxy.
         let candidates = |line: &&str| !line.starts_with("a=candidate");
         let sdp = sdp
             .lines()
@@ -46,7 +46,7 @@ impl Signal for Uplink {
     }
 }
 
-/// The sender of a datagram's first stream: SRTP and SRTCP leave it readable.
+/// The sender SSRC of an SRTP or SRTCP packet, which is not encrypted.
 fn ssrc(bytes: &[u8]) -> Option<u32> {
     let at = if is_rtcp(bytes) { 4 } else { 8 };
     let media = bytes.first().is_some_and(|first| (128..192).contains(first));
@@ -58,7 +58,7 @@ fn is_rtcp(bytes: &[u8]) -> bool {
     bytes.get(1).is_some_and(|second| (192..224).contains(second))
 }
 
-/// Carries to `target` and back; what is of the stream whose packets are Opus, later.
+/// Starts a UDP proxy to `target` that delays the packets of the Opus stream.
 async fn wire(target: SocketAddr, held: Duration) -> SocketAddr {
     let front = Arc::new(UdpSocket::bind("127.0.0.1:0").await.expect("a port"));
     let address = front.local_addr().expect("an address");
@@ -106,12 +106,12 @@ fn publish(node: &Node, held: Duration) -> Publisher {
     Publisher::start(PublisherOptions::default(), Arc::new(Uplink { inner, held })).unwrap()
 }
 
-/// How much later sound comes than the picture of the same moment, by what the viewer's node reports; ms.
+/// How many milliseconds later audio arrives than the video captured with it, according to the sender reports.
 fn apart(seen: &Seen) -> Option<i64> {
     Some((seen.audio_late_us? - seen.video_late_us?) / 1_000)
 }
 
-/// Waits until a viewer's reports tell that sound comes `expect` ms after the picture, a player's frame more or less.
+/// Waits until the reported skew is within 25 ms of `expect`.
 async fn told(viewer: &Viewer, expect: i64) {
     until(viewer, &format!("reports that tell of {expect} ms"), |seen| {
         apart(seen).is_some_and(|apart| (apart - expect).abs() <= 25)
@@ -119,7 +119,7 @@ async fn told(viewer: &Viewer, expect: i64) {
     .await;
 }
 
-/// Reports at the origin and behind a relay tell how late the sound is, so that a player can put it back in step.
+/// Asserts that sender reports at the origin and at a relay reveal the audio delay, so that a player can compensate.
 async fn check(held: Duration) {
     let mut nodes = nodes(&["east", "west"]).await;
     let publisher = publish(&nodes[0], held);

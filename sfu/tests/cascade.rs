@@ -1,8 +1,8 @@
-//! The cascade survives its nodes: judged by what the wires to a seller and to a viewer carried.
+//! Relay failover, checked against packet captures of the publisher's and the viewer's links.
 //!
 //! ```text
-//!   seller --wire--> 1 (east) ==40 ms each way==> root (west) --> leaf --wire--> viewer
-//!                             '= = = = = = = = => spare (west) - -^
+//!   publisher --tap--> 1 (east) ==40 ms each way==> root (west) ----> leaf --tap--> viewer
+//!                               '= = = = = = = = => standby (west) - -^
 //! ```
 
 use crate::support::lines::{Heard, Lines, Tapped};
@@ -20,14 +20,14 @@ use testkit::timing;
 
 /// Payload type of the viewer's video.
 const VP8: u8 = 96;
-/// What a trunk's datagram, and a seller's, has around its RTP packet: key, counter, frame's head and tag; a tag.
+/// Bytes added to an RTP packet by the trunk (key id, counter, frame header, tag) and by SRTP (tag).
 const TRUNK: u64 = 54;
 const SRTP: u64 = 16;
 const WEST: [u64; 3] = [2, 3, 4];
 
 type Log = Arc<Mutex<Vec<Heard>>>;
 
-/// A node in the east and three in the west, far from it.
+/// Links between node 1 in the east and the three western nodes have 40 ms of delay.
 fn far(from: u64, to: u64) -> Weather {
     let delay = if (from == 1) == (to == 1) { 0 } else { 40 };
     Weather {
@@ -36,13 +36,13 @@ fn far(from: u64, to: u64) -> Weather {
     }
 }
 
-/// The cluster with a seller at node 1.
+/// Four nodes, with a publisher at node 1.
 struct World {
     lines: Arc<Lines>,
     nodes: Vec<Node>,
     seller: Publisher,
     uplink: Log,
-    /// Nodes of the west in the auction's order.
+    /// The western nodes in the auction's rank order.
     west: Vec<u64>,
 }
 
@@ -77,14 +77,14 @@ impl World {
         &self.nodes[node as usize - 1]
     }
 
-    /// A viewer at a node, and what its wire carries.
+    /// Starts a viewer at `node` and returns it with its packet capture.
     fn view(&self, node: u64, options: ViewerOptions) -> (Viewer, Log) {
         let signal = Tapped::new(self.node(node).whep("lamp", 1));
         let heard = signal.heard();
         (Viewer::start(options, Arc::new(signal)), heard)
     }
 
-    /// Keyframes that the seller was asked for.
+    /// Keyframe requests that reached the publisher.
     fn keyframe_asks(&self) -> usize {
         let uplink = self.uplink.lock().unwrap();
         uplink.iter().filter(|h| !h.to_node && h.asks_keyframe()).count()
@@ -98,7 +98,7 @@ impl World {
     }
 }
 
-/// Media that came to a viewer: its video's numbers without a hole, and the longest pause between any two packets since.
+/// The video sequence numbers that the viewer never received, and its longest gap between packets after `since`.
 fn judge(log: &Log, since: Instant) -> (BTreeSet<u64>, Duration) {
     let log = log.lock().unwrap();
     let media: Vec<&Heard> = log.iter().filter(|h| !h.to_node && !h.is_rtcp()).collect();
@@ -118,7 +118,7 @@ async fn a_dead_parent_costs_a_moment_and_no_keyframe() {
         unreachable!()
     };
     let (viewer, log) = world.view(leaf, ViewerOptions::default());
-    // By then the spare has the stream at hand, and the leaf knows.
+    // By then the standby has the stream and the leaf knows it.
     more_frames(&viewer, 60).await;
     let asks = (world.keyframe_asks(), world.lines.keyframe_asks());
     assert!(asks.0 > 0, "the wire shows asks: one at least when the stream came up");
@@ -253,8 +253,8 @@ async fn one_copy_crosses_to_a_region() {
     let (sent, sent_bytes) = (after.0 - before.0, after.1 - before.1);
     let (crossed, crossed_bytes) = (over.0 - crossed.0, over.1 - crossed.1);
     eprintln!("between regions: {crossed} datagrams, {crossed_bytes} bytes; the seller sent {sent}, {sent_bytes}");
-    // What is on its way at the ends of the count is a picture or two of 120.
-    // Under load more is in flight. A second copy would still add 100 %.
+    // A frame or two of the 120 may be in flight when the counters are read, and more under load. A second copy would
+    // add 100%.
     let percent = if timing::enforced() { 5 } else { 30 };
     let is_one = |crossed: u64, sent: u64| crossed.abs_diff(sent) * 100 <= sent * percent;
     assert!(is_one(crossed, sent));
@@ -265,7 +265,7 @@ async fn one_copy_crosses_to_a_region() {
     world.stop().await;
 }
 
-/// A seller's page: when its node falls silent, the next one is asked.
+/// Signaling that moves to the next node when the current one goes silent, as the web app does.
 struct Roaming {
     ways: Vec<Tapped>,
     now: AtomicUsize,

@@ -1,10 +1,6 @@
-//! How viewers get in: by UDP and TCP, over IPv4 and IPv6, again after a restart of ICE; and who doesn't.
+//! ICE connectivity of viewers: UDP and TCP, IPv4 and IPv6, ICE restarts, and rejection of unauthenticated peers.
 //!
-//! ```text
-//!   raw socket --(binding requests, made by hand: `support/agent.rs`)--> node --> answers, and the first flight of its handshake
-//! ```
-//!
-//! What goes over an open connection is tested with whole viewers elsewhere: here it is the way in.
+//! The tests send raw binding requests (`support::agent`) and observe the node's responses and first DTLS flight.
 
 use crate::support::agent::{Agent, End, OWN, V4, V6, candidates, offer};
 use sfu::{Answer, Media, Options, TonicControl};
@@ -64,7 +60,7 @@ async fn a_connection_ends_with_its_viewer() {
     let End::Tcp(mut stream) = end else {
         panic!("{transport}")
     };
-    // Handshakes may be on their way; then comes the end.
+    // DTLS flights may still arrive before the connection closes.
     stream.read_to_end(&mut Vec::new()).unwrap();
     media.shutdown().await;
 }
@@ -76,7 +72,7 @@ async fn a_restart_lets_the_old_pair_go_on_until_another_is_chosen() {
     let (transport, address) = candidates(&answer.sdp).remove(0);
     let mut before = End::open(&transport, address);
     before.connect(&old);
-    // With candidates in it, as browsers write it.
+    // Browsers include candidates in the restart fragment.
     let fragment = "a=ice-ufrag:mine2\r\na=ice-pwd:0123456789abcdef012345\r\nm=video 9 UDP/TLS/RTP/SAVPF 96\r\na=mid:0\r\n\
                     a=candidate:1 1 udp 2130706431 127.0.0.1 9 typ host\r\n";
     let restarted = media.patch(&answer.session, fragment).await.unwrap();
@@ -89,7 +85,8 @@ async fn a_restart_lets_the_old_pair_go_on_until_another_is_chosen() {
     after.connect(&new);
     after.confirm();
     after.handshake();
-    // The old ones are worth nothing now. Checks are taken in the order of their sending.
+    // The old credentials are now invalid. Checks are processed in order, so the later response shows that this one was
+    // ignored.
     let mut late = End::open(&transport, address);
     late.send(&old.check().1);
     after.connect(&new);
@@ -110,12 +107,12 @@ async fn a_stranger_neither_moves_nor_ends_a_viewer() {
         ..agent.clone()
     };
     let mut changed = agent.check().1;
-    // The transaction is under the signature.
+    // The transaction id is covered by `MESSAGE-INTEGRITY`.
     changed[8] ^= 1;
     let packets: [&[u8]; 6] = [
         &guess.check().1,
         &changed,
-        // An alert that closes, a handshake, a packet of media, an end of a stream (RTCP).
+        // A DTLS `close_notify`, a handshake record, an RTP packet and an RTCP BYE.
         &[21, 254, 253, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 1, 0],
         &[22, 254, 253, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0],
         &[0x80, 96, 0, 1, 0, 0, 0, 1, 0, 0, 0, 1, 0],
@@ -125,7 +122,7 @@ async fn a_stranger_neither_moves_nor_ends_a_viewer() {
         stranger.send(packet);
     }
     viewer.connect(&agent);
-    // The node asks on: still the viewer, at its own address.
+    // The node still retransmits its handshake to the viewer's own address.
     viewer.handshake();
     stranger.is_silent();
     media.shutdown().await;
@@ -139,7 +136,7 @@ async fn a_viewer_sends_nobody_what_they_never_asked_for() {
     let mut viewer = End::open(&transport, address);
     viewer.connect(&agent);
     viewer.handshake();
-    // Its checks are good, but it isn't there: as if another's address had been written on them.
+    // Valid checks from an address that never answers the challenge, as if the source were spoofed.
     let mut elsewhere = End::open(&transport, address);
     for _ in 0..3 {
         elsewhere.send(&agent.check().1);

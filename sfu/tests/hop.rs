@@ -1,5 +1,4 @@
-//! A bad line between two nodes: 2 % of all datagrams are lost, both ways, and a round trip takes 80 ms, or 180. What the relay's
-//! viewers miss in the end is at most one packet in 2,000.
+//! Loss recovery on a trunk with 2% loss in both directions and a round trip of 80 ms or 180 ms.
 
 use crate::support::{Node, acquaint, until};
 use async_trait::async_trait;
@@ -12,14 +11,14 @@ use std::time::Duration;
 use testkit::timing;
 use tokio::sync::watch;
 
-/// Of the network's dice.
+/// Seed of the network emulator.
 const SEED: u64 = 5;
-/// Auctions at once: each is some hundred packets a second.
+/// Concurrent streams, each of about 100 packets a second.
 const AUCTIONS: usize = 8;
-/// Pictures that each viewer waits for.
+/// Frames that each viewer waits for.
 const PICTURES: u64 = 200;
 
-/// Names the line's ends in place of the nodes' own trunks: the parent sends down by the one, the child asks up by the other.
+/// Substitutes proxy addresses for the trunk addresses, one for each direction.
 struct Line {
     inner: TonicControl,
     ends: watch::Receiver<Option<(SocketAddr, SocketAddr)>>,
@@ -48,25 +47,25 @@ async fn proxy(target: SocketAddr, weather: Weather, seed: u64) -> Proxy {
     Proxy::start(target, weather, Weather::default(), seed).await.unwrap()
 }
 
-/// What became of a line's packets.
+/// Packet counts of one run.
 #[derive(Debug)]
 struct Judged {
     packets: u64,
-    /// Never came.
+    /// Lost after all retries.
     lost: u64,
-    /// Were had from a parity.
+    /// Recovered by FEC.
     mended: u64,
     down: Counts,
     up: Counts,
 }
 
-/// At most one packet in this many stays lost. Retransmissions have real-time deadlines, so without timing limits it is
-/// enough to recover three quarters of the 2 % that the line drops.
+/// At most one packet in this many may stay lost. Retransmissions have real-time deadlines, so without timing limits it
+/// is enough to recover three quarters of the 2% that the link drops.
 fn packets_per_loss() -> u64 {
     if timing::enforced() { 2_000 } else { 200 }
 }
 
-/// Viewers at a relay see their pictures over a line of that weather.
+/// Streams to viewers at a relay over a trunk with the given impairments.
 async fn watched_over(weather: Weather) -> Judged {
     let (name, named) = watch::channel(None);
     let line = Line {

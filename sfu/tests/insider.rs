@@ -1,12 +1,12 @@
-//! An insider: who may watch, proves it, and then says broken things. Nobody beside it notices.
+//! A misbehaving viewer with valid ICE credentials must not affect the publisher or other viewers.
 //!
 //! ```text
-//!   seller --> node --> viewer      misses nothing, whatever the insiders send
-//!                |----> insider     damaged handshakes; feedback that can't be opened; feedback that can, and lies
-//!                '----> newcomer    gets in after each of them, and sees pictures
+//!   publisher --> node --> viewer        loses no packet
+//!                   |----> raw viewer    sends corrupt handshakes, undecryptable RTCP, and authentic but malformed RTCP
+//!                   '----> new viewer    connects and receives video after each corrupt handshake
 //! ```
 //!
-//! What those may try who have no credentials is `rubbish.rs`.
+//! `malformed.rs` covers peers without credentials.
 
 use crate::support::insider::{HEAD, Insider};
 use crate::support::{Node, in_peace, until};
@@ -16,15 +16,16 @@ use sfu::{Options, TonicControl};
 use std::sync::Arc;
 use tokio::task::block_in_place;
 
-/// Of the bytes that are changed.
+/// Seed of the random corruption.
 const SEED: u64 = 11;
-/// Flights with bytes changed at random.
+/// Number of randomly corrupted flights.
 const CHANGED: usize = 20;
 
-/// What becomes of a flight, record by record.
+/// Corrupts the records of a DTLS flight.
 type Damage = fn(&mut Vec<Vec<u8>>, &mut StdRng);
 
-/// After a record's head come its message's kind (1 byte), length (3) and number (2), then its fragment's place (3) and length (3).
+/// The record header is followed by the message type (1 byte), length (3) and sequence number (2), then the fragment
+/// offset (3) and length (3).
 const DAMAGES: [(&str, Damage); 13] = [
     ("nothing of it comes", |records, _| records.clear()),
     ("cut in half", |records, _| each(records, |r| r.truncate(r.len() / 2))),
@@ -38,7 +39,7 @@ const DAMAGES: [(&str, Damage); 13] = [
     ("messages from far ahead", |records, _| fill(records, 17, 2, 0xff)),
     ("fragments from behind the end", |records, _| fill(records, 19, 3, 0xff)),
     ("fragments that are too long", |records, _| fill(records, 22, 3, 0xff)),
-    // As many as once overflowed a stack.
+    // Enough to overflow the stack without the DTLS budget.
     ("60,000 hollow fragments", |records, _| {
         *records = hollow(&records[0], 60_000);
     }),
@@ -61,7 +62,7 @@ fn change_bytes(records: &mut Vec<Vec<u8>>, dice: &mut StdRng) {
     }
 }
 
-/// A record's message in so many fragments that hold nothing: each only says where the next one is, and none is the last.
+/// Splits a record's message into empty fragments. Each points to the next, and none completes the message.
 fn hollow(record: &[u8], fragments: u32) -> Vec<Vec<u8>> {
     let places: Vec<u32> = (0..fragments).collect();
     let filled = places.chunks(100).map(|places| {
@@ -77,7 +78,7 @@ fn hollow(record: &[u8], fragments: u32) -> Vec<Vec<u8>> {
     filled.collect()
 }
 
-/// A node with one lane, which all share; its seller, and who watches in peace.
+/// Starts a node with a single send worker, a publisher and a well-behaved viewer.
 async fn show() -> (Node, Publisher, Viewer) {
     let options = Options {
         node: 1,
@@ -92,7 +93,7 @@ async fn show() -> (Node, Publisher, Viewer) {
     (node, publisher, viewer)
 }
 
-/// An insider's hello is damaged; the next who comes gets in.
+/// Sends a corrupt ServerHello flight, then asserts that a new viewer can still connect and receive video.
 async fn check_before(node: &Node, name: &str, damage: Damage, dice: &mut StdRng) {
     eprintln!("seed {SEED}, before the handshake is through: {name}");
     let mut insider = Insider::join(&node.media, "lamp").await;
@@ -143,7 +144,7 @@ async fn a_handshake_that_goes_on_after_its_end_changes_nothing() {
     in_peace(show).await;
 }
 
-/// Feedback on stream `ssrc` of which something isn't true. A packet's second half-word is its length in words, less one.
+/// Malformed or implausible RTCP about the stream `ssrc`. Bytes 2 and 3 of a packet are its length in words, minus one.
 fn lies(ssrc: u32) -> Vec<(&'static str, Vec<u8>)> {
     let about = |head: [u8; 4], ssrc: u32, rest: &[u8]| [&head, &[0, 0, 0, 1][..], &ssrc.to_be_bytes(), rest].concat();
     let keyframe = about([0x81, 206, 0, 2], ssrc, &[]);
@@ -178,13 +179,13 @@ async fn feedback_that_lies_harms_nobody() {
     let mut insider = Insider::join(&show.0.media, "lamp").await;
     block_in_place(|| {
         insider.open();
-        // A forger's, with a number from far ahead, comes before the first real one.
+        // A forged packet with a very high SRTCP index precedes the first authentic one.
         let forged = [&[0x80, 201, 0, 1, 0, 0, 0, 1][..], &[0; 16], &[0xa0, 0, 0, 0]].concat();
         insider.end.send(&forged);
         for (name, lie) in lies(insider.ssrc) {
             eprintln!("{name}");
             let sealed = insider.seal(&lie);
-            // First as it can't be opened: cut, and with one byte changed in its head, its text and its seal.
+            // First send undecryptable variants: truncated, or with one bit flipped in the header, payload or tag.
             for length in [1, 8, sealed.len() / 2, sealed.len() - 1] {
                 insider.end.send(&sealed[..length]);
             }
@@ -196,7 +197,7 @@ async fn feedback_that_lies_harms_nobody() {
             insider.end.send(&sealed);
             insider.sees();
         }
-        // The node did open them: it heeds a goodbye under the same seal.
+        // The node acts on a BYE under the same keys, which shows that it decrypted the packets above.
         insider.leave();
     });
     in_peace(show).await;

@@ -1,4 +1,5 @@
-//! A picture in three sizes (simulcast): each viewer gets the one that suits its way and its wish, and notices nothing of the changes.
+//! Simulcast: each viewer gets the layer that fits its bandwidth and preference, and switches are invisible to its
+//! decoder.
 
 use crate::support::layered::{LAYERS, Seller, Watcher, packets};
 use crate::support::{Node, nodes, within};
@@ -15,7 +16,7 @@ async fn seller(node: &Node) -> Seller {
     Seller::start(async move |offer: String| media.publish("lamp", &offer).await.unwrap().sdp).await
 }
 
-/// `via`: stands for the node's port.
+/// `via` is a proxy that replaces the node's port in the answer.
 async fn viewer(node: &Node, via: Option<SocketAddr>) -> Watcher {
     let media = node.media.clone();
     let port = media.udp_addr().port().to_string();
@@ -30,7 +31,7 @@ async fn viewer(node: &Node, via: Option<SocketAddr>) -> Watcher {
     .await
 }
 
-/// A line of so many bits a second, 20 ms long, with half a second of queue.
+/// A link with the given bandwidth, 20 ms of delay and a 500 ms queue.
 fn line(bits_per_s: u64) -> Weather {
     Weather {
         delay: Duration::from_millis(20),
@@ -125,7 +126,7 @@ async fn a_node_with_too_much_to_send_takes_nobody_new() {
     let options = Options {
         node: 1,
         region: "east".into(),
-        // Whatever it does is too slow.
+        // Makes every frame count as late.
         stay_max: Duration::ZERO,
         ..Options::default()
     };
@@ -140,7 +141,7 @@ async fn a_node_with_too_much_to_send_takes_nobody_new() {
         (answer.session, answer.sdp)
     })
     .await;
-    // Others come, one with each picture, until they can't.
+    // Add one viewer per frame until the node refuses.
     let refused = async {
         let mut had = 0;
         loop {
@@ -169,7 +170,7 @@ async fn a_layer_that_its_seller_gives_up_is_left() {
     nodes[0].up().await;
     let viewer = viewer(&nodes[0], None).await;
     viewer.until("the largest picture", |seen| seen.rows == 720).await;
-    // As a browser does whose uplink is too narrow for all.
+    // A browser does this when its uplink cannot carry all layers.
     seller.on[2].store(false, Ordering::Relaxed);
     viewer.until("another", |seen| seen.rows < 720).await;
     seller.on[2].store(true, Ordering::Relaxed);
@@ -179,7 +180,8 @@ async fn a_layer_that_its_seller_gives_up_is_left() {
     nodes[0].stop().await;
 }
 
-/// Two viewers of the middle size and one of the smallest, all far from the seller: one copy of each size crosses, and no third.
+/// A relay has two viewers of the middle layer and one of the lowest. The trunk must carry one copy of each and not the
+/// third layer.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn between_nodes_goes_one_copy_of_each_layer_that_is_looked_at() {
     let mut nodes = nodes(&["east", "west"]).await;
@@ -198,7 +200,7 @@ async fn between_nodes_goes_one_copy_of_each_layer_that_is_looked_at() {
             .unwrap();
         viewer.until(name, |seen| seen.rows == rows).await;
     }
-    // Whoever looked at more on the way here is done with it after a group.
+    // Let any switch away from a higher layer finish.
     let pictures = |viewer: &Watcher| viewer.seen.borrow().pictures;
     let from = pictures(&viewers[0]) + 40;
     let [viewer, ..] = &viewers;

@@ -1,6 +1,6 @@
-//! The media plane from outside: nodes in one process, real sockets, and peers that send and watch (`support`).
+//! Integration tests of the SFU: several nodes in one process, with real sockets and WebRTC peers.
 //!
-//! One program for all files here, so that what they share is compiled and linked once. `cargo test -p sfu NAME::` runs one file.
+//! All files form one binary, so that `support` is compiled and linked once. `cargo test -p sfu NAME::` runs one file.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 

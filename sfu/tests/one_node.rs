@@ -1,4 +1,4 @@
-//! One node: what a seller publishes is what viewers see, whatever the order in which they come, and over loss.
+//! Publishing and viewing on a single node: join order, takeover, packet loss and session cleanup.
 
 use crate::support::{Direct, Wire, is_media, more_frames, nodes, until, within};
 use client::media::{Publisher, PublisherOptions, Viewer, ViewerOptions};
@@ -84,7 +84,7 @@ async fn a_second_publisher_takes_over_and_viewers_stay() {
     assert_ne!(one, two);
     let seen = more_frames(&viewer, 30).await;
     assert_eq!(seen.connections, 1);
-    // The first one's end is no event: its stream isn't the auction's any more.
+    // The first publisher's end raises no event, because its stream was replaced.
     first.leave().await;
     second.leave().await;
     assert_eq!(
@@ -102,7 +102,7 @@ async fn a_second_publisher_takes_over_and_viewers_stay() {
 async fn a_publisher_that_vanishes_is_told_after_its_grace() {
     let mut nodes = nodes(&["east"]).await;
     let cut = Arc::new(AtomicBool::new(false));
-    // Once: a seller who finds the wire cut doesn't come back by another.
+    // `once` keeps the publisher from reconnecting after the link is cut.
     let by_wire = Direct {
         cut: Some(cut.clone()),
         once: true,
@@ -138,7 +138,7 @@ async fn what_a_viewer_loses_it_gets_again() {
         wire.lost.load(Ordering::Relaxed) >= 20,
         "the wire loses every tenth packet"
     );
-    // Holes are filled as fast as new ones come: at some moment there is none.
+    // Gaps are repaired as fast as they appear, so at some moment there is none.
     let seen = until(&viewer, "no packet missing", |s| s.missing == 0).await;
     assert!(seen.packets > 200, "{seen:?}");
     viewer.stop().await;
@@ -188,7 +188,7 @@ async fn a_viewer_that_leaves_is_forgotten() {
     let viewer = nodes[0].view("lamp", 1);
     more_frames(&viewer, 5).await;
     viewer.stop().await;
-    // The lane takes the end in turn; it is the next thing that it does.
+    // The worker handles the end of the session asynchronously.
     let media = nodes[0].media.clone();
     let gone = async {
         while media.stats().iter().any(|s| s.viewers > 0) {

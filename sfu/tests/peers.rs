@@ -1,11 +1,11 @@
-//! Another implementation than ours at both ends: str0m, with an ICE, DTLS, SRTP and RTP of its own, watches and publishes.
+//! Interoperability with str0m, which has its own ICE, DTLS, SRTP and RTP, as a viewer and as a publisher.
 //!
 //! ```text
-//!   our seller --> node --(a tenth gets lost)--> str0m      asks again, and takes what comes again (RFC 4588)
-//!   str0m --> node --> our viewer                           also after it moved to another address
+//!   test publisher --> node --(10% loss)--> str0m      NACKs and receives RTX (RFC 4588)
+//!   str0m --> node --> test viewer                     also after an ICE restart from a new address
 //! ```
 //!
-//! The library that both sides of our other tests come from would agree with itself even where it is wrong.
+//! The other tests use the same WebRTC library at both ends, which would hide that library's own mistakes.
 
 #![allow(clippy::print_stdout)]
 
@@ -25,7 +25,7 @@ use str0m::media::{Direction, MediaKind, MediaTime, Mid};
 use str0m::net::{Protocol, Receive};
 use str0m::{Candidate, Event, Input, Output, Rtc, RtcConfig};
 
-/// str0m, its socket, and what gets lost on the way to it.
+/// A str0m peer with its socket and a filter that drops incoming datagrams.
 struct Other {
     rtc: Rtc,
     socket: UdpSocket,
@@ -36,7 +36,7 @@ struct Other {
 impl Other {
     fn offer(direction: Direction) -> (Other, String, SdpPendingOffer) {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-        // A newcomer gets a group of pictures at once: a hole at its start must be waited for behind all of them.
+        // A new viewer receives a whole GOP at once, so the reorder buffer must hold it while an early gap is repaired.
         let config = RtcConfig::new().set_reordering_size_video(500);
         let mut rtc = config.build(Instant::now());
         rtc.add_local_candidate(Candidate::host(socket.local_addr().unwrap(), "udp").unwrap());
@@ -58,7 +58,7 @@ impl Other {
         self.rtc.sdp_api().accept_answer(pending, answer).unwrap();
     }
 
-    /// Goes to another address and restarts ICE there: `patch` gives the node's fragment for its own.
+    /// Restarts ICE from a new address. `patch` sends the fragment to the node and returns its response.
     fn moves(&mut self, answer: &str, patch: impl FnOnce(&str) -> String) {
         let mut change = self.rtc.sdp_api();
         change.ice_restart(false);
@@ -73,7 +73,7 @@ impl Other {
         self.rtc.add_local_candidate(here.unwrap());
     }
 
-    /// Goes on until something happens, or `until`.
+    /// Drives the peer until its next event or the deadline.
     fn next(&mut self, until: Instant) -> Option<Event> {
         let mut buffer = [0; 2_048];
         loop {
@@ -107,19 +107,19 @@ impl Other {
     }
 }
 
-/// The lines with a description's ICE credentials: the user fragment, and the password.
+/// The `ice-ufrag` and `ice-pwd` lines of an SDP.
 fn credentials(sdp: &str) -> [String; 2] {
     ["a=ice-ufrag:", "a=ice-pwd:"].map(|name| sdp.lines().find(|line| line.starts_with(name)).unwrap().to_string())
 }
 
-/// The streams of an answer: of first sendings, and of what comes again.
+/// The media and RTX SSRCs of an answer.
 fn streams(answer: &str) -> (u32, u32) {
     let group = answer.lines().find_map(|line| line.strip_prefix("a=ssrc-group:FID "));
     let (first, again) = group.unwrap().split_once(' ').unwrap();
     (first.parse().unwrap(), again.parse().unwrap())
 }
 
-/// Watches until `frames` whole pictures came; gives the numbers of packets that got lost, and that came again.
+/// Receives `frames` complete frames. Returns the numbers of dropped and retransmitted packets.
 fn watch(mut other: Other, (first, again): (u32, u32), frames: usize) -> (usize, usize) {
     let (told, counted) = std::sync::mpsc::channel();
     let mut sent = 0;
@@ -163,7 +163,7 @@ async fn what_another_viewer_loses_it_gets_again() {
     nodes[0].stop().await;
 }
 
-/// Publishes the clip, a picture each 50 ms, until it is told to stop. `before`: what is to be done before each picture.
+/// Publishes the clip at 20 fps until `stop` is set. `before` runs before each frame.
 fn publish(mut other: Other, stop: &AtomicBool, before: impl Fn(u32, &mut Other)) {
     let clip = Clip::parse(&Bytes::from_static(CLIP)).unwrap();
     let (start, mut sent) = (Instant::now(), 0);
@@ -227,7 +227,7 @@ async fn a_publisher_that_moves_keeps_its_stream() {
     .await;
     let seen = more_frames(&viewer, 60).await;
     assert_eq!(seen.connections, 1, "{seen:?}");
-    // Neither a down nor another up: it is the same stream.
+    // The stream continued, so there is no `Down` or second `Up` event.
     assert!(nodes[0].events.try_recv().is_err());
     stop.store(true, Ordering::Relaxed);
     publishing.await.unwrap();

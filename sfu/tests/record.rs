@@ -1,5 +1,5 @@
-//! A seller's stream over real sockets, as its node records it: files that are whole and named, a slow store that costs
-//! viewers nothing, an end that is told.
+//! Recording of a live stream: the manifest matches the files, a stalled store does not affect viewers, and the highest
+//! layer is recorded.
 
 use crate::support::layered::Seller;
 use crate::support::{Node, until, within};
@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
-/// Tells of each file that comes, as soon as the gate is open.
+/// A store that blocks while `open` is false, and passes each file to a channel.
 #[derive(Debug)]
 struct Gated {
     open: watch::Receiver<bool>,
@@ -33,7 +33,7 @@ impl Shelf for Gated {
     }
 }
 
-/// Half a second for each time that it is looked at.
+/// An auction clock that advances 500 ms per reading.
 #[derive(Debug, Default)]
 struct Steps(AtomicU64);
 
@@ -44,14 +44,14 @@ impl Stamps for Steps {
     }
 }
 
-/// What came to the shelf.
+/// The files that have been stored.
 struct Store {
     files: mpsc::UnboundedReceiver<(String, Bytes)>,
     held: HashMap<String, Bytes>,
 }
 
 impl Store {
-    /// Waits for a manifest that fulfils a condition.
+    /// Waits for a manifest that satisfies `met`.
     async fn manifest(&mut self, what: &str, met: impl Fn(&Manifest) -> bool) -> Manifest {
         within(what, async {
             loop {
@@ -94,7 +94,7 @@ async fn recording(open: watch::Receiver<bool>) -> (Node, Store) {
     (node, store)
 }
 
-/// Samples of each track in a fragment.
+/// Sample counts by track id in a fragment.
 fn samples(fragment: &[u8]) -> HashMap<u32, usize> {
     let mut rest = fragment;
     let mut found = HashMap::new();
@@ -109,7 +109,7 @@ fn samples(fragment: &[u8]) -> HashMap<u32, usize> {
     found
 }
 
-/// Each file that a manifest names is there, and is what it says.
+/// Asserts that every file listed in the manifest exists with the listed digest.
 fn check(store: &Store, manifest: &Manifest) {
     let file = |name: &str| {
         store
@@ -154,7 +154,7 @@ async fn a_stream_is_recorded_while_it_is_live_and_its_end_is_told() {
         assert_eq!(pair[0].start_us + pair[0].duration_us, pair[1].start_us);
         assert!(pair[0].duration_us >= 500_000, "{whole:?}");
     }
-    // Seen once a second, each moment is in one segment only.
+    // The clock is sampled once a second, and each sample is attached to at most one segment.
     let marks: Vec<_> = whole.segments.iter().filter_map(|entry| entry.mark).collect();
     assert!(marks.len() >= 2, "{whole:?}");
     for pair in marks.windows(2) {
@@ -170,7 +170,7 @@ async fn a_store_that_does_not_answer_costs_viewers_nothing() {
     let publisher = node.publish("lamp");
     node.up().await;
     let viewer = node.view("lamp", 1);
-    // Some seconds of which the store takes nothing: one segment is on its way, one waits, the others find no room.
+    // While the store blocks, one segment is in flight, one is queued, and the rest are dropped.
     let seen = until(&viewer, "five seconds of video", |s| s.frames >= 100).await;
     assert_eq!((seen.missing, seen.connections), (0, 1), "{seen:?}");
     open.send_replace(true);
@@ -188,7 +188,7 @@ async fn a_store_that_does_not_answer_costs_viewers_nothing() {
     node.stop().await;
 }
 
-/// Rows of a fragment's keyframes of VP8, by its first bytes: a start code, then width and height.
+/// The heights of a fragment's VP8 keyframes, found by their start code.
 fn rows(fragment: &[u8]) -> Vec<u16> {
     let starts = fragment.windows(7).filter(|bytes| bytes[..3] == [0x9d, 0x01, 0x2a]);
     let mut rows: Vec<u16> = starts.map(|bytes| u16::from_le_bytes([bytes[5], bytes[6]])).collect();
@@ -204,7 +204,7 @@ async fn the_largest_size_that_is_sent_is_recorded() {
     node.up().await;
     let pieces = |least: usize| move |manifest: &Manifest| manifest.segments.len() >= least;
     let first = store.manifest("two segments", pieces(2)).await;
-    // The seller's uplink gets narrow, and wide again.
+    // The publisher pauses its highest layer and later resumes it.
     seller.on[2].store(false, Ordering::Relaxed);
     let narrow = store.manifest("more of them", pieces(first.segments.len() + 5)).await;
     seller.on[2].store(true, Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! Two nodes and more: a relay pulls on demand, one copy, and gives back what it lost on the way.
+//! Relaying between nodes: on-demand subscription, one copy per trunk, loss recovery and a moving origin.
 
 use crate::support::{Node, Wire, acquaint, more_frames, nodes, until, within};
 use std::sync::Arc;
@@ -6,12 +6,13 @@ use std::sync::atomic::Ordering;
 use testkit::timing;
 use tokio::sync::watch;
 
-/// A trunk datagram that carries a picture: larger than any other frame, of which that of a capture line is the largest (63 bytes sealed, and 4 for each node of the way).
+/// Whether a trunk datagram carries video. The largest control frame is `Frame::Capture`, at 63 bytes plus 4 per node
+/// on the path.
 fn is_trunk_media(bytes: &[u8]) -> bool {
     bytes.len() > 100
 }
 
-/// Origin 1 in the east and relay 2 in the west, with a wire for what comes down.
+/// Origin 1 in the east and relay 2 in the west. A proxy drops one in `every` video packets between them.
 async fn pair(every: u64) -> (Node, Node, Wire) {
     let (rewire, wired) = watch::channel(None);
     let origin = Node::start(1, "east", watch::channel(None).1).await;
@@ -39,8 +40,8 @@ async fn three_viewers_behind_a_relay_are_one_copy() {
         (false, 3, 0),
         "{stats:?}"
     );
-    // Silence is small: what is counted on the wire is video, and at most a few packets are on their way.
-    // Under load the relay may lag further. A second copy would still double the count.
+    // The proxy counts only video, as silent audio is small. A few packets may be in flight, and more under load. A
+    // second copy would double the count.
     let in_flight = if timing::enforced() {
         20
     } else {
@@ -138,7 +139,7 @@ async fn viewers_follow_a_seller_who_moves_to_another_node() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_relay_of_a_relay_carries_on() {
-    // Three nodes in the west: two of them are served by the third, the region's root.
+    // One of the three western nodes is the region's root and serves the other two.
     let mut nodes = nodes(&["east", "west", "west", "west"]).await;
     let publisher = nodes[0].publish("lamp");
     nodes[0].up().await;

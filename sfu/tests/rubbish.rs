@@ -1,11 +1,11 @@
-//! Rubbish at a live node: whoever isn't a viewer may send what they like to its ports, and nobody who watches notices.
+//! Malformed and replayed traffic from an unauthenticated peer must not disturb a node's viewers or grow its memory.
 //!
 //! ```text
-//!   viewer --> tap --> node        the tap writes down what the viewer sends: checks, handshake, reports
-//!   strangers --> all ports        the same again, as it was and damaged; and what they made up
+//!   viewer --> tap --> node          the tap records the viewer's ICE checks, handshake and RTCP
+//!   third party --> all ports        replays them, verbatim and corrupted, along with forged packets
 //! ```
 //!
-//! Each parser by itself is tried in `src/rubbish.rs`.
+//! `src/testing/fuzz.rs` tests the parsers individually.
 
 #![allow(clippy::print_stdout)]
 
@@ -21,13 +21,13 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::sync::Arc;
 use tokio::net::UdpSocket;
 
-/// Rounds, and datagrams to each port in one of them: some 5 MB in all. More would try this machine, not the node.
+/// Rounds, and datagrams per port and round: about 5 MB in total. More would test the machine and not the node.
 const ROUNDS: usize = 100;
 const EACH: usize = 60;
-/// What this process may have grown by after the first tenth of them, KiB: less than what came.
+/// Allowed memory growth after the first tenth of the rounds. It is less than the data sent.
 const GROWTH_KIB: u64 = 4 * 1024;
 
-/// Passes offers on, and keeps the answers.
+/// Signaling that records the SDP answers.
 struct Noted {
     inner: Direct,
     answers: Mutex<Vec<String>>,
@@ -51,7 +51,7 @@ fn noted(inner: Direct) -> Arc<Noted> {
     Arc::new(Noted { inner, answers })
 }
 
-/// Carries between a viewer and its node, and writes down what the viewer sends.
+/// Starts a proxy between a viewer and its node that records what the viewer sends.
 async fn tap(node: SocketAddr) -> (SocketAddr, Arc<Mutex<Vec<Vec<u8>>>>) {
     let (front, back) = (UdpSocket::bind("127.0.0.1:0"), UdpSocket::bind("127.0.0.1:0"));
     let (front, back) = (front.await.unwrap(), back.await.unwrap());
@@ -77,7 +77,7 @@ async fn tap(node: SocketAddr) -> (SocketAddr, Arc<Mutex<Vec<Vec<u8>>>>) {
     (address, sent)
 }
 
-/// What a stranger sends: one of these, as it is or damaged, or noise.
+/// One of the `known` datagrams: unchanged, truncated, repeated, randomized or with a few bytes changed.
 fn rubbish(dice: &mut StdRng, known: &[Vec<u8>]) -> Vec<u8> {
     let mut bytes = known[dice.random_range(0..known.len())].clone();
     match dice.random_range(0..6) {
@@ -99,7 +99,7 @@ fn rubbish(dice: &mut StdRng, known: &[Vec<u8>]) -> Vec<u8> {
     bytes
 }
 
-/// Opens connections that say something wrong, and leaves them.
+/// Opens TCP connections, sends one malformed frame on each, and drops them.
 fn connect_and_mumble(port: SocketAddr, dice: &mut StdRng, known: &[Vec<u8>]) {
     for _ in 0..4 {
         let mut stream = TcpStream::connect(port).unwrap();
@@ -109,14 +109,14 @@ fn connect_and_mumble(port: SocketAddr, dice: &mut StdRng, known: &[Vec<u8>]) {
         } else {
             dice.random()
         };
-        // The node may have hung up by now.
+        // The node may already have closed the connection.
         let _ = stream
             .write_all(&length.to_be_bytes())
             .and_then(|()| stream.write_all(&bytes));
     }
 }
 
-/// Memory of this process, KiB.
+/// Resident memory of this process in KiB.
 fn resident() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
@@ -167,7 +167,8 @@ async fn nobody_who_watches_notices_rubbish() {
             }
         }
         connect_and_mumble(tcp, &mut dice, &known);
-        // At the viewer's pace: what is tested is what the node makes of it, not how much a socket holds.
+        // Pace the rounds by the video, so that the datagrams reach the node and do not just overflow its socket
+        // buffer.
         more_frames(&viewer, 1).await;
         while let Ok((length, from)) = stranger.try_recv_from(&mut buffer) {
             assert!(!(128..192).contains(&buffer[0]), "media came to a stranger from {from}");

@@ -1,5 +1,4 @@
-//! Bad weather between a node and its viewers: losses in bursts, jitter, datagrams that overtake each other and that come
-//! twice, both ways. Every picture becomes whole all the same.
+//! Viewers receive every frame despite burst loss, jitter, reordering and duplication in both directions.
 
 use crate::support::{Direct, Node, nodes, until};
 use client::media::{OnPicture, Viewer, ViewerOptions};
@@ -8,16 +7,16 @@ use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// Of the network's dice.
+/// Seed of the network emulator.
 const SEED: u64 = 17;
-/// They share the line.
+/// Viewers that share the link.
 const VIEWERS: usize = 6;
-/// Pictures that each of them waits for.
+/// Frames that each viewer waits for.
 const PICTURES: u64 = 160;
 
 const WEATHER: Weather = Weather {
     loss_ppm: 0,
-    // One datagram in 200 begins a burst, which takes three or so.
+    // One datagram in 200 starts a burst, which drops about three.
     burst: Some(Burst {
         enter_ppm: 5_000,
         leave_ppm: 300_000,
@@ -31,7 +30,7 @@ const WEATHER: Weather = Weather {
     rate: None,
 };
 
-/// Numbers of pictures that became whole.
+/// Picture ids of the completed frames.
 type Whole = Arc<Mutex<HashSet<u16>>>;
 
 fn viewer(node: &Node, line: &Proxy) -> (Viewer, Whole) {
@@ -50,7 +49,7 @@ fn viewer(node: &Node, line: &Proxy) -> (Viewer, Whole) {
     (Viewer::start(options, Arc::new(signal)), whole)
 }
 
-/// All but the newest are followed by the next. Numbers have 15 bits.
+/// Whether the 15-bit picture ids are contiguous.
 fn is_unbroken(whole: &HashSet<u16>) -> bool {
     let is_last = |number: &&u16| !whole.contains(&(number.wrapping_add(1) & 0x7fff));
     whole.iter().filter(is_last).count() == 1
@@ -67,7 +66,7 @@ async fn every_picture_becomes_whole_in_bad_weather() {
     eprintln!("seed {SEED}");
     let viewers: Vec<_> = (0..VIEWERS).map(|_| viewer(&nodes[0], &line)).collect();
     for (viewer, whole) in &viewers {
-        // What is missing at a moment may be on its way again; there is a moment at which nothing is.
+        // A missing packet may still be retransmitted, so wait for a moment with none missing.
         let seen = until(viewer, "pictures without a hole", |seen| {
             seen.frames >= PICTURES && seen.missing == 0 && is_unbroken(&whole.lock().unwrap())
         })

@@ -1,6 +1,6 @@
-//! What another node's subscription gets: a lease of an auction's stream, a key for the trunk, and what the stream is made of.
+//! Handles a child relay's `Subscribe`: grants or renews its lease, and returns the trunk key and the stream's tracks.
 //!
-//! An answer waits for news, so that a relay learns of a new stream as soon as there is one.
+//! The call is a long poll, so that a relay learns of a new stream immediately.
 
 use super::Inner;
 use crate::MediaError;
@@ -12,13 +12,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Hops below a node. The tree has three; while parents are changed there may be more for a moment, in a ring there always are.
+/// Maximum hops below a node, which detects relay loops. The tree has three, and briefly more while parents change.
 const DEPTH_MAX: u32 = 8;
-/// Leases, whatever a child asks.
+/// Upper limit on the lease that a child may request.
 const LEASE_MAX: Duration = Duration::from_secs(10);
 
 impl Inner {
-    /// The auction's stream comes in here.
+    /// Whether the auction's publisher is connected to this node.
     fn is_origin(&self, auction: &str) -> bool {
         let stage = self.stages.lock().get(auction).cloned();
         stage.is_some_and(|stage| stage.news.borrow().local)
@@ -77,7 +77,7 @@ fn describe(live: &Live, now: u64) -> v1::Stream {
     let tracks = live.tracks.load();
     let layers = live.layers(now);
     let track = |track: &Arc<Track>| {
-        // One that its seller doesn't send now carries nothing.
+        // A layer that the publisher is not sending is reported with rate 0.
         let layer = layers.iter().find(|layer| layer.track == track.number);
         v1::Track {
             track: u32::from(track.number),

@@ -1,20 +1,22 @@
-//! The way of a datagram to a viewer and back: by UDP, or over a TCP connection that the viewer opened (RFC 6544).
+//! The network path to a viewer: a UDP address, or an ICE-TCP connection that the viewer opened (RFC 6544).
 //!
-//! An address alone doesn't say it: the same address and port may be used by both.
+//! An address alone is ambiguous, because UDP and TCP may use the same one.
 
 use std::net::SocketAddr;
 
-/// A way.
+/// Where a viewer's datagrams come from and go to.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum Path {
-    /// To this address.
     Udp(SocketAddr),
-    /// Over this connection of ours, which comes from `peer`.
-    Tcp { peer: SocketAddr, connection: u64 },
+    /// An accepted connection from `peer`.
+    Tcp {
+        peer: SocketAddr,
+        connection: u64,
+    },
 }
 
 impl Path {
-    /// The viewer's address, as we see it.
+    /// The viewer's address as seen by this node.
     pub(crate) fn peer(self) -> SocketAddr {
         match self {
             Path::Udp(peer) | Path::Tcp { peer, .. } => peer,

@@ -1,11 +1,11 @@
-//! What is to be sent, in order: datagrams side by side in one buffer, which is kept and used again.
+//! Batched sending with UDP generic segmentation offload (GSO). Datagrams are queued back to back in a reused buffer.
 //!
 //! ```text
-//!   bytes  | 1140 | 1140 | 1140 | 312 | 96 | 1140 ...      | a run: to one address, all of one size, the last may be shorter
-//!            \_________ one run ______/   \_ the next ...     one call to the kernel, which cuts it (UDP GSO)
+//!   bytes  | 1140 | 1140 | 1140 | 312 | 96 | 1140 ...      a GSO batch has one destination and one segment size;
+//!            \______ one GSO batch ___/   \_ the next ...     only its last datagram may be shorter
 //! ```
 //!
-//! A packet is written and sealed where it leaves from: nothing is allocated for it, and it is copied once.
+//! A packet is written and encrypted in this buffer, so it is copied once and needs no allocation.
 
 use crate::metrics;
 use crate::net::path::Path;
@@ -15,25 +15,25 @@ use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
-/// Bytes that one call may take: what fits a datagram of IPv4.
+/// Maximum bytes per system call: the largest UDP payload over IPv4.
 const RUN_BYTES_MAX: usize = 65_507;
-/// Datagrams that are larger leave alone, and may be fragmented on their way: the kernel cuts nothing into pieces that don't fit the
-/// path, and a call that it refuses would end the cutting for all. This fits any path of IPv6; a browser's packets are smaller.
+/// Larger datagrams are sent individually and may be fragmented. The kernel rejects segments above the path MTU, and
+/// one rejected call would disable GSO for all viewers. This size fits the minimum IPv6 MTU, and browsers send less.
 const SEGMENT_MAX: usize = 1_232;
 
-/// Datagrams to be sent.
+/// Datagrams waiting to be sent, in order.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     bytes: Vec<u8>,
-    /// Where each goes, and where it ends; it starts where the one before ends.
+    /// Each datagram's destination and end offset. It starts where the previous one ends.
     datagrams: Vec<(Path, usize)>,
 }
 
-/// Neighbours that leave together.
+/// Consecutive datagrams that are sent in one system call.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Run<'a> {
     pub(crate) to: Path,
-    /// Bytes of each but the last.
+    /// Size of every datagram but the last.
     pub(crate) segment: usize,
     pub(crate) bytes: &'a [u8],
 }
@@ -51,7 +51,7 @@ impl Outbox {
         self.datagrams.push((to.into(), self.bytes.len()));
     }
 
-    /// Queues the datagram that `write` appends. Whatever it appended is taken back if it says no.
+    /// Queues the datagram that `write` appends. If `write` returns false, its output is discarded.
     pub(crate) fn write(&mut self, to: impl Into<Path>, write: impl FnOnce(&mut Vec<u8>) -> bool) -> bool {
         let start = self.bytes.len();
         let written = write(&mut self.bytes);
@@ -63,7 +63,7 @@ impl Outbox {
         written
     }
 
-    /// All runs of at most `segments_max` datagrams.
+    /// Splits the queue into GSO batches of at most `segments_max` datagrams.
     pub(crate) fn runs(&self, segments_max: usize) -> impl Iterator<Item = Run<'_>> {
         let (mut index, mut start) = (0, 0);
         std::iter::from_fn(move || {
@@ -73,7 +73,7 @@ impl Outbox {
             while let Some((next_to, next_end)) = self.datagrams.get(index + count) {
                 let length = next_end - end;
                 let full = count >= segments_max || next_end - begin > RUN_BYTES_MAX;
-                // The kernel can't cut an empty one off.
+                // GSO cannot produce an empty datagram.
                 if full || *next_to != to || length > segment || length == 0 {
                     break;
                 }
@@ -97,11 +97,11 @@ impl Outbox {
     }
 }
 
-/// Where it leaves: the viewers' sockets, and what their kernel can do.
+/// The sending side of the viewers' UDP sockets and TCP connections.
 pub(crate) struct Exit {
     socket: UdpSocket,
     is_v4: bool,
-    /// Of the other family.
+    /// Socket of the other address family.
     also: Option<UdpSocket>,
     streams: Option<Arc<Streams>>,
     offload: UdpSocketState,
@@ -109,8 +109,7 @@ pub(crate) struct Exit {
 
 impl Exit {
     pub(crate) fn new(socket: UdpSocket) -> std::io::Result<Exit> {
-        // What the kernel can do is asked of another socket: asking changes the socket, which would from then on hand the
-        // reader several datagrams as one.
+        // Probe a throwaway socket. Probing enables GRO, which would make the reader receive coalesced datagrams.
         let probe = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
         let offload = UdpSocketState::new(UdpSockRef::from(&probe))?;
         let is_v4 = socket.local_addr()?.is_ipv4();
@@ -123,7 +122,7 @@ impl Exit {
         })
     }
 
-    /// With a socket of the other family, if there is one, and with connections.
+    /// Adds the other family's socket, if any, and the ICE-TCP connections.
     pub(crate) fn with(self, also: Option<UdpSocket>, streams: Arc<Streams>) -> Exit {
         Exit {
             also,
@@ -140,7 +139,8 @@ impl Exit {
         }
     }
 
-    /// Sends all, without waiting: what finds no room is dropped and counted, and its viewer asks again.
+    /// Sends and clears the queue without blocking. Datagrams that do not fit are dropped and counted, and viewers NACK
+    /// them.
     pub(crate) fn flush(&self, outbox: &mut Outbox) {
         for run in outbox.runs(self.offload.max_gso_segments()) {
             let destination = match (run.to, &self.streams) {
@@ -165,7 +165,7 @@ impl Exit {
             match self.offload.try_send(UdpSockRef::from(socket), &transmit) {
                 Ok(()) => {}
                 Err(error) if error.kind() == ErrorKind::WouldBlock => metrics::dropped_many("socket", run.count()),
-                // The peer's port is closed (ICMP): its consent will end, and it with it.
+                // Typically ICMP port unreachable. The viewer is removed when its consent expires.
                 Err(_) => metrics::dropped_many("unreachable", run.count()),
             }
         }
@@ -182,7 +182,7 @@ mod tests {
         SocketAddr::from((Ipv4Addr::LOCALHOST, port))
     }
 
-    /// Datagrams as (port, length); runs as (port, segment, bytes).
+    /// Datagrams are (port, length). Expected batches are (port, segment size, total bytes).
     #[track_caller]
     fn check(datagrams: &[(u16, usize)], expect: &[(u16, usize, usize)]) {
         let mut outbox = Outbox::default();

@@ -1,13 +1,8 @@
-//! The viewers' TCP port: ICE over TCP for whoever's network lets no UDP through (RFC 6544; framing of RFC 4571).
+//! The table of ICE-TCP connections (RFC 6544), used by viewers whose networks block UDP.
 //!
-//! ```text
-//!   connection --> frames --> the edge, as if they were datagrams --> lane
-//!   lane --> outbox --> queue (bounded) --> the connection's task --> connection
-//! ```
-//!
-//! A connection is worth nothing until a check that came over it was proven by its viewer's lane: until then it has the
-//! time of a handshake, and gives its place to the next one that comes when all are taken. So whoever opens connections and
-//! says nothing keeps nobody out. A proven one ends with its viewer.
+//! A connection is unauthenticated until a worker has verified an ICE check received over it. Until then it is subject
+//! to the handshake timeout and can be evicted at the connection limit, so idle connections cannot lock viewers out. An
+//! authenticated connection lasts as long as its viewer. `worker::tcp_listener` does the I/O.
 
 use crate::config::Options;
 use crate::metrics;
@@ -28,12 +23,12 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Connections that may wait to be taken in.
+/// Length of the kernel's accept queue.
 const BACKLOG: i32 = 1024;
-/// After a failed accept (no descriptors left, as a rule).
+/// Pause after a failed accept, which usually means that file descriptors ran out.
 const BREATH: Duration = Duration::from_millis(50);
 
-/// One connection, as the lanes see it.
+/// State shared between the workers and a connection's task.
 #[derive(Debug)]
 struct Connection {
     queue: Mutex<Queue>,
@@ -45,12 +40,12 @@ struct Connection {
 #[derive(Debug, Default)]
 struct Table {
     connections: HashMap<u64, Arc<Connection>>,
-    /// Those that nobody has proven yet; the lowest number is the oldest.
+    /// Unauthenticated connections. The lowest number is the oldest.
     unproven: BTreeSet<u64>,
     next: u64,
 }
 
-/// All connections of the port.
+/// All open ICE-TCP connections.
 #[derive(Debug)]
 pub(crate) struct Streams {
     table: Mutex<Table>,
@@ -67,7 +62,7 @@ impl Streams {
         }
     }
 
-    /// Queues datagrams of `segment` bytes each (the last may be shorter). It never waits.
+    /// Queues datagrams of `segment` bytes each (the last may be shorter). Never blocks.
     pub(crate) fn send(&self, connection: u64, segment: usize, datagrams: &[u8]) {
         let datagrams = datagrams.chunks(segment.max(1));
         let Some(connection) = self.get(connection) else {
@@ -87,7 +82,7 @@ impl Streams {
         }
     }
 
-    /// A viewer's check came over it, and was authentic.
+    /// Marks a connection as authenticated by an ICE check.
     pub(crate) fn prove(&self, number: u64) {
         let mut table = self.table.lock();
         table.unproven.remove(&number);
@@ -96,7 +91,6 @@ impl Streams {
         }
     }
 
-    /// Its viewer is gone.
     pub(crate) fn close(&self, connection: u64) {
         if let Some(connection) = self.get(connection) {
             connection.stop.cancel();
@@ -136,7 +130,7 @@ impl Streams {
     }
 }
 
-/// Binds the port; 0 takes a free one. `alone`: an IPv6 socket takes no IPv4, as another has the same port there.
+/// Binds a non-blocking listener. Port 0 picks a free port.
 pub(crate) fn bind(address: SocketAddr, alone: bool) -> std::io::Result<std::net::TcpListener> {
     let socket = socket2::Socket::new(
         socket2::Domain::for_address(address),
@@ -153,7 +147,7 @@ pub(crate) fn bind(address: SocketAddr, alone: bool) -> std::io::Result<std::net
     Ok(socket.into())
 }
 
-/// Takes connections in until it is told to stop.
+/// Accepts connections until `stop` is cancelled.
 pub(crate) async fn listen(
     listener: TcpListener,
     edge: Arc<Edge>,
@@ -186,12 +180,12 @@ pub(crate) async fn listen(
     }
 }
 
-/// A packet that waits in the kernel is late: as little as possible is to lie there.
+/// Limits buffering in the kernel, which only adds latency.
 fn tune(stream: &TcpStream, buffer: usize) {
     let socket = socket2::SockRef::from(stream);
     let _ = socket.set_tcp_nodelay(true);
     let _ = socket.set_send_buffer_size(buffer);
-    // Where the kernel has it: a lost packet in a hundred mustn't halve the rate.
+    // Use BBR where available, so that 1% loss does not halve the rate.
     #[cfg(target_os = "linux")]
     let _ = socket.set_tcp_congestion(b"bbr");
 }
@@ -206,7 +200,7 @@ async fn serve(stream: TcpStream, path: Path, connection: &Connection, edge: &Ed
     }
 }
 
-/// Reads frames until the peer is through, silent, or no ICE agent.
+/// Dispatches frames until the peer closes, times out or sends an oversized frame.
 async fn read(mut reader: OwnedReadHalf, path: Path, connection: &Connection, edge: &Edge, options: &Options) {
     let proof_until = Instant::now() + options.handshake_max;
     let mut frame = vec![0; DATAGRAM_MAX];
@@ -223,14 +217,14 @@ async fn read(mut reader: OwnedReadHalf, path: Path, connection: &Connection, ed
     }
 }
 
-/// One frame. None: the end, or one that is too long for anything that a viewer sends.
+/// Reads one frame and returns its length. `None` at the end of the stream, or if it does not fit in `frame`.
 pub(crate) async fn one(reader: &mut (impl AsyncRead + Unpin), frame: &mut [u8]) -> Option<usize> {
     let length = usize::from(reader.read_u16().await.ok()?);
     let frame = frame.get_mut(..length)?;
     reader.read_exact(frame).await.ok()
 }
 
-/// Writes what is queued until the peer doesn't take it any more.
+/// Writes queued frames until a write fails or times out.
 async fn write(mut writer: OwnedWriteHalf, connection: &Connection, patience: Duration) {
     let mut frames = Vec::new();
     loop {

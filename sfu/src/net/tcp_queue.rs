@@ -1,31 +1,31 @@
-//! What waits for one viewer's TCP connection: datagrams, each behind its length (RFC 4571), within a bound.
+//! The bounded send queue of one ICE-TCP connection, holding length-prefixed datagrams (RFC 4571).
 //!
-//! A lane never waits for a connection, so what finds no room is lost, as it would be on a full UDP socket. It is lost in one
-//! piece: from the first datagram of media that didn't fit, all are left out until the backlog is gone. A picture with a
-//! hole is of no use, and each hole would be asked for again over a path that is full already. Checks, handshakes and
-//! reports have room of their own behind the media: without them the viewer would be taken for dead.
+//! Workers never block on a connection, so overflow is dropped, as on a full UDP socket. After the first media packet
+//! is dropped, all media is dropped until the queue drains. Partial frames are useless, and each gap would trigger a
+//! NACK on a path that is already congested. STUN, DTLS and RTCP have reserved space, since losing them would time the
+//! viewer out.
 
-/// Bytes beyond the bound that only what isn't media may take.
+/// Bytes beyond the limit that are reserved for control traffic.
 const CONTROL_ROOM: usize = 16 * 1024;
-/// Bytes of a frame's length.
+/// Size of a frame's length prefix.
 const LENGTH: usize = 2;
 
-/// Frames that wait.
+/// Frames waiting to be written.
 #[derive(Debug)]
 pub(crate) struct Queue {
     bytes: Vec<u8>,
     max: usize,
-    /// Media is left out until the backlog is taken.
+    /// Set on overflow. Media is dropped until the next `take`.
     full: bool,
 }
 
-/// An SRTP packet: not STUN, not DTLS (RFC 7983), and not RTCP (RFC 5761).
+/// Whether this is SRTP, as opposed to STUN, DTLS (RFC 7983) or RTCP (RFC 5761).
 fn is_media(datagram: &[u8]) -> bool {
     matches!(datagram, [128..=191, kind, ..] if !(64..=95).contains(&(kind & 0x7f)))
 }
 
 impl Queue {
-    /// For at most `max` bytes of media.
+    /// A queue for at most `max` bytes of media.
     pub(crate) fn new(max: usize) -> Queue {
         Queue {
             bytes: Vec::new(),
@@ -34,7 +34,7 @@ impl Queue {
         }
     }
 
-    /// Queues a datagram. False: it is left out.
+    /// Queues a datagram. Returns false if it was dropped.
     pub(crate) fn push(&mut self, datagram: &[u8]) -> bool {
         let Ok(length) = u16::try_from(datagram.len()) else {
             return false;
@@ -51,7 +51,7 @@ impl Queue {
         true
     }
 
-    /// Hands over all that waits; `into` is empty, and its room is used for what comes next.
+    /// Swaps the queued bytes with `into`, which must be empty. Its allocation is reused.
     pub(crate) fn take(&mut self, into: &mut Vec<u8>) {
         std::mem::swap(&mut self.bytes, into);
         self.full = false;
@@ -90,7 +90,7 @@ mod tests {
             (MEDIA, 48, true),
             (MEDIA, 48, true),
             (MEDIA, 12, false),
-            // Room of its own.
+            // Control traffic has reserved space.
             (STUN, 60, true),
             (STUN, CONTROL_ROOM, false),
             (STUN, 60, true),

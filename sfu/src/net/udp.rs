@@ -1,7 +1,7 @@
-//! A UDP socket that many threads send by and one task reads.
+//! A UDP socket with one async reader and any number of sending threads.
 //!
-//! The runtime is asked to say when something can be read, and nothing else. A runtime's own UDP socket also hears each time that
-//! there is room to send again: with each picture, for every viewer (docs/design/media.md).
+//! It is registered for readability only. Tokio's `UdpSocket` also registers for writability, which would wake the
+//! reader after every send: once per frame and viewer.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
@@ -11,20 +11,21 @@ use tokio::io::unix::AsyncFd;
 pub(crate) struct Socket(AsyncFd<UdpSocket>);
 
 impl Socket {
-    /// `socket` must be non-blocking; to be called within the runtime that reads it.
-    // Deprecated as it trusts any type to keep its descriptor. This one does, and the way that replaces it is `unsafe` for all.
+    /// `socket` must be non-blocking. Call this within the runtime that will read it.
+    // `with_interest` is deprecated because it trusts the type to keep its descriptor. `UdpSocket` does, and the
+    // replacement is `unsafe`.
     #[allow(deprecated)]
     pub(crate) fn new(socket: UdpSocket) -> io::Result<Socket> {
         AsyncFd::with_interest(socket, Interest::READABLE).map(Socket)
     }
 
-    /// The next datagram's length, and from where it is.
+    /// Receives a datagram and returns its length and source.
     pub(crate) async fn receive(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         let read = |socket: &UdpSocket| socket.recv_from(buffer);
         self.0.async_io(Interest::READABLE, read).await
     }
 
-    /// Sends at once, or not at all: a full socket is an error.
+    /// Sends without blocking. A full send buffer is an error.
     pub(crate) fn send(&self, datagram: &[u8], to: SocketAddr) -> io::Result<usize> {
         self.0.get_ref().send_to(datagram, to)
     }
@@ -41,7 +42,7 @@ mod tests {
         UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap()
     }
 
-    /// How often this thread has gone to sleep.
+    /// Voluntary context switches of the current thread.
     fn sleeps() -> u32 {
         let status = std::fs::read_to_string("/proc/thread-self/status").unwrap();
         let line = status.lines().find_map(|l| l.strip_prefix("voluntary_ctxt_switches:"));

@@ -1,25 +1,21 @@
-//! Where a publisher is told to come: a UDP port of its own, out of a row that a firewall can let through.
+//! Gives each publisher its own UDP port from a fixed range, which a firewall can allow.
 //!
-//! ```text
-//!   options --> berths: the next port that is free --> peer connection (binds it) --> answer --> announced
-//! ```
-//!
-//! The connection names the addresses that it bound. Behind a translation of addresses (NAT) nobody reaches those from
-//! outside, so the announced one is written in their place, as it is in viewers' answers.
+//! The peer connection lists its bound addresses as candidates. Behind NAT those are unreachable, so the answer is
+//! rewritten with `Options::announce`, as for viewers.
 
 use crate::config::Options;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// The publishers' ports.
+/// Allocates publisher ports.
 #[derive(Debug, Default)]
 pub(crate) struct Berths {
-    /// Ports are taken in turn, so that two publishers who come together don't try the same one.
+    /// Round-robin cursor, so that concurrent publishers do not probe the same port.
     turn: AtomicU32,
 }
 
 impl Berths {
-    /// What the next publisher's connection is to bind; None: no port of the row is free.
+    /// The addresses for the next publisher to bind. `None` if every port in the range is in use.
     pub(crate) fn next(&self, options: &Options) -> Option<Vec<SocketAddr>> {
         let all = |port| {
             let ips = std::iter::once(options.ip).chain(options.ip_also);
@@ -39,7 +35,7 @@ impl Berths {
     }
 }
 
-/// A publisher's answer with the announced address in place of the machine's own, in all candidates of its family.
+/// Replaces the address of every candidate in `announce`'s family with `announce`.
 pub(crate) fn announced(sdp: &str, announce: Option<IpAddr>) -> String {
     let Some(announce) = announce else { return sdp.into() };
     let mut out = String::with_capacity(sdp.len());
@@ -70,7 +66,7 @@ mod tests {
         }
     }
 
-    /// Two ports in a row that nobody has.
+    /// Binds two consecutive ports.
     fn pair() -> (u16, UdpSocket, UdpSocket) {
         for _ in 0..100 {
             let first = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();

@@ -1,6 +1,7 @@
-//! A seller's connection, listened to: its sender reports as they come in (everything passes), and its round trip.
+//! Collects the inputs for a publisher's capture time mapping: its RTCP sender reports and its round-trip time.
 //!
-//! It sits nearest to the wire, before anything could hold a report up: when it came is half of what it says.
+//! The interceptor passes every packet on. It sits closest to the socket, because a report's arrival time must be
+//! accurate.
 
 use crate::stream::capture_time::Uplink;
 use rtc::interceptor::{Interceptor, Packet, Slot, StreamInfo, TaggedPacket};
@@ -12,10 +13,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use webrtc::peer_connection::{PeerConnection, StatsSelector};
 
-/// Before all others.
+/// A position before all other interceptors.
 pub(crate) const SLOT: Slot = Slot::Custom(500);
 
-/// The round trip to a publisher, as its connection's checks measure it.
+/// The round-trip time of the nominated ICE candidate pair.
 pub(crate) async fn round_trip(connection: &Arc<dyn PeerConnection>) -> Option<Duration> {
     let report = connection.get_stats(Instant::now(), StatsSelector::None).await;
     let took = report
@@ -26,7 +27,7 @@ pub(crate) async fn round_trip(connection: &Arc<dyn PeerConnection>) -> Option<D
     Duration::try_from_secs_f64(took).ok()
 }
 
-/// The listener, as a link of the seller's chain.
+/// Passes incoming sender reports to an `UplinkTiming`.
 pub(crate) struct Reports {
     uplink: Arc<Uplink>,
     inward: VecDeque<TaggedPacket>,

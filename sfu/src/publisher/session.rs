@@ -1,11 +1,11 @@
-//! A publisher's session after its answer: candidates that it finds later, and restarts of ICE.
+//! Signaling of a WHIP session: the SDP answer, trickled candidates and ICE restarts.
 //!
 //! ```text
-//!   fragment (RFC 8840) --> the old offer with its new credentials --> peer connection --> answer --> fragment
+//!   fragment (RFC 8840) --> the previous offer with the new credentials --> peer connection --> answer --> fragment
 //! ```
 //!
-//! A seller whose network changes keeps its stream so: keys, sources and numbers stay, and only the way is another. The peer connection
-//! knows a restart by a whole offer alone, so one is made for it.
+//! An ICE restart lets a publisher change networks and keep its stream, SRTP keys, SSRCs and sequence numbers. The peer
+//! connection accepts a restart only as a complete offer, so one is synthesized.
 
 use crate::MediaError;
 use crate::error::unavailable;
@@ -20,20 +20,20 @@ use tokio::sync::{Mutex, watch};
 use tokio_util::sync::CancellationToken;
 use webrtc::peer_connection::{PeerConnection, RTCSessionDescription};
 
-/// Our candidates are this machine's addresses: they are there at once.
+/// Timeout for candidate gathering. There are only host candidates, so it normally completes at once.
 const GATHERING_MAX: Duration = Duration::from_secs(3);
 
-/// A peer connection, as offers go to it.
+/// Runs offer/answer exchanges on a peer connection.
 pub(crate) struct Negotiation {
     pub(crate) connection: Arc<dyn PeerConnection>,
-    /// All candidates are in the local description.
+    /// True once the local description has all candidates.
     pub(crate) gathered: watch::Sender<bool>,
-    /// What stands in answers in place of this machine's own address.
+    /// Public address that replaces the local one in answers.
     pub(crate) announce: Option<IpAddr>,
 }
 
 impl Negotiation {
-    /// The answer to an offer, with all candidates.
+    /// Answers an offer, with all candidates included.
     pub(crate) async fn answer(&self, offer: &str) -> Result<String, MediaError> {
         let connection = &self.connection;
         let offer = RTCSessionDescription::offer(offer.to_string())
@@ -56,11 +56,11 @@ impl Negotiation {
     }
 }
 
-/// A publisher's session, as `Media` holds it.
+/// A WHIP session, as held by `Media`.
 pub(crate) struct Publisher {
     negotiation: Negotiation,
     pub(crate) stop: CancellationToken,
-    /// The newest offer and its user fragment: another one is a restart. Held while one is answered.
+    /// The latest offer and its username fragment. The lock is held while a restart is answered.
     offer: Mutex<(String, String)>,
 }
 
@@ -73,7 +73,7 @@ impl Publisher {
         }
     }
 
-    /// Trickled candidates, or a restart of ICE, which is answered.
+    /// Applies trickled candidates or an ICE restart. Returns a fragment only for a restart.
     pub(crate) async fn patch(&self, fragment: Fragment) -> Result<Option<String>, MediaError> {
         let mut offer = self.offer.lock().await;
         let answer = match fragment.restart(&offer.1)? {
@@ -89,7 +89,7 @@ impl Publisher {
         Ok(answer)
     }
 
-    /// Gives the connection candidates that the peer found later.
+    /// Adds trickled remote candidates to the connection.
     async fn trickle(&self, candidates: Vec<(Option<String>, String)>) -> Result<(), MediaError> {
         for (mid, candidate) in candidates {
             let init = RTCIceCandidateInit {

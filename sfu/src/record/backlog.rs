@@ -1,36 +1,37 @@
-//! Segments on their way to a store: so many with their bytes, and of the others only what they were.
+//! The bounded queue of segments between the recorder and the writer.
 //!
-//! Who cuts never waits for who stores. A segment that finds no room loses its bytes, stays in its place as a hole, and the
-//! manifest tells it. Holes that adjoin are one, so a store that is away for a night costs no memory.
+//! The recorder never blocks on the store. If the queue is full, a segment's data is dropped and a placeholder remains,
+//! so that the manifest lists the gap. Adjacent placeholders are merged, so a long store outage uses no additional
+//! memory.
 
 use crate::record::segment::Segment;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use tokio::sync::Notify;
 
-/// Segments and holes that may wait; a seller whose tracks change all the time gets here, and its recording ends.
+/// Maximum queued segments and placeholders. Reaching it, which takes constantly changing tracks, ends the recording.
 const WAITING_MAX: usize = 1_024;
 
 #[derive(Debug, Default)]
 struct Held {
     waiting: VecDeque<Segment>,
-    /// Those that have their bytes.
+    /// Queued segments that still have their data.
     whole: usize,
     ended: bool,
 }
 
-/// What became of a segment.
+/// The result of queueing a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Room {
-    /// It waits to be stored.
+    /// Queued with its data.
     Kept,
-    /// It is a hole now.
+    /// Queued as a placeholder.
     Dropped,
-    /// The recording is over.
+    /// Rejected, because the recording has ended.
     Ended,
 }
 
-/// The queue between cutting and storing.
+/// A queue of segments with one producer and one consumer.
 #[derive(Debug)]
 pub(crate) struct Backlog {
     bound: usize,
@@ -39,7 +40,7 @@ pub(crate) struct Backlog {
 }
 
 impl Backlog {
-    /// `bound`: segments that may wait with their bytes.
+    /// `bound` is the maximum number of segments queued with their data.
     pub(crate) fn new(bound: usize) -> Backlog {
         Backlog {
             bound: bound.max(1),
@@ -48,7 +49,7 @@ impl Backlog {
         }
     }
 
-    /// Takes a segment; never waits.
+    /// Queues a segment without blocking.
     pub(crate) fn push(&self, mut segment: Segment) -> Room {
         let mut held = self.held.lock();
         if held.ended || held.waiting.len() >= WAITING_MAX {
@@ -75,7 +76,7 @@ impl Backlog {
         room
     }
 
-    /// Nothing comes any more.
+    /// Closes the queue. Queued segments can still be read.
     pub(crate) fn end(&self) {
         self.held.lock().ended = true;
         self.news.notify_one();
@@ -88,7 +89,7 @@ impl Backlog {
         Ok(segment)
     }
 
-    /// The next in order; none: it was the last. For one reader.
+    /// The next segment, or `None` once the queue is closed and empty.
     pub(crate) async fn next(&self) -> Option<Segment> {
         loop {
             match self.pop() {
@@ -127,7 +128,7 @@ mod tests {
             pushed,
             [Room::Kept, Room::Kept, Room::Dropped, Room::Dropped, Room::Dropped]
         );
-        // New tracks: their initialization file must not get lost with the segment.
+        // A segment with a new initialization segment is not merged, so that the latter is kept.
         assert_eq!(backlog.push(segment(6, true)), Room::Dropped);
         let first = backlog.next().await;
         assert_eq!(first.map(|s| (s.number, s.bytes.len())), Some((1, 1)));

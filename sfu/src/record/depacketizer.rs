@@ -1,7 +1,7 @@
-//! Packets to frames: puts a track's packets in order, joins their payloads, and never lets out a damaged picture.
+//! Reorders a track's RTP packets and reassembles them into frames, without decoding.
 //!
-//! Nothing is decoded. A packet that doesn't come within the window is given up; the video then stays silent until a
-//! picture that needs no other. So what is recorded always plays, and what is missing is told by `Frame::after_loss`.
+//! A packet that does not arrive within the reorder window is lost. Video is then discarded until the next keyframe, so
+//! the recording always decodes. `Frame::after_loss` marks the gap.
 
 use crate::record::h264;
 use bytes::Bytes;
@@ -11,36 +11,36 @@ use rtc::rtp::codec::vp9::Vp9Packet;
 use rtc::rtp::packetizer::Depacketizer as _;
 use std::collections::BTreeMap;
 
-/// Bytes of one picture; more is no picture of a live stream.
+/// Maximum frame size in bytes. Larger frames are treated as corrupt.
 const FRAME_MAX: usize = 8 << 20;
 
 /// One RTP packet of a track.
 #[derive(Clone, Debug)]
 pub struct Packet {
-    /// Its extended sequence number.
+    /// Extended sequence number.
     pub sequence: u64,
     /// RTP timestamp.
     pub timestamp: u32,
-    /// RTP marker.
+    /// RTP marker bit.
     pub marker: bool,
-    /// What it carries, header and padding excluded.
+    /// Payload without header and padding.
     pub payload: Bytes,
 }
 
-/// One picture, or one packet of sound, as a file holds it.
+/// One video frame or audio packet, in the form stored in MP4.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
-    /// Its time in the codec's clock, extended to 64 bits.
+    /// RTP timestamp, extended to 64 bits.
     pub ticks: u64,
-    /// Needs no other picture.
+    /// Whether this is a keyframe.
     pub key: bool,
-    /// Something was lost right before it.
+    /// Whether data was lost immediately before this frame.
     pub after_loss: bool,
-    /// Its bytes; H.264: units with their lengths before them, without parameter sets.
+    /// The encoded frame. For H.264: length-prefixed NAL units without parameter sets.
     pub data: Vec<u8>,
 }
 
-/// A picture of which some packets are in.
+/// A frame under assembly.
 #[derive(Debug)]
 struct Open {
     timestamp: u32,
@@ -48,7 +48,7 @@ struct Open {
     picture: h264::Picture,
 }
 
-/// Makes one track's packets to frames.
+/// Reassembles one track's frames.
 #[derive(Debug)]
 pub struct Assembler {
     codec: Codec,
@@ -56,7 +56,7 @@ pub struct Assembler {
     next: Option<u64>,
     held: BTreeMap<u64, Packet>,
     open: Option<Open>,
-    /// No picture goes out before one that needs no other.
+    /// Frames are discarded until the next keyframe.
     waits: bool,
     after_loss: bool,
     ticks: Option<u64>,
@@ -65,7 +65,7 @@ pub struct Assembler {
 }
 
 impl Assembler {
-    /// `window`: packets that may be held while an earlier one is missing.
+    /// `window` is the number of packets to buffer while an earlier one is missing.
     pub fn new(codec: Codec, window: usize) -> Assembler {
         Assembler {
             codec,
@@ -81,17 +81,17 @@ impl Assembler {
         }
     }
 
-    /// Packets that never came, and packets that couldn't be read.
+    /// Number of missing or malformed packets.
     pub fn lost(&self) -> u64 {
         self.lost
     }
 
-    /// H.264's parameter sets, as last seen.
+    /// The latest H.264 parameter sets.
     pub fn sets(&self) -> &h264::Sets {
         &self.sets
     }
 
-    /// Takes a packet, in any order; tells the frames that are whole now.
+    /// Accepts a packet in any order and returns the frames that it completes.
     pub fn push(&mut self, packet: Packet) -> Vec<Frame> {
         let mut frames = Vec::new();
         if self.next.is_some_and(|next| packet.sequence < next) {
@@ -130,7 +130,7 @@ impl Assembler {
             frames.push(self.frame(packet.timestamp, true, packet.payload.to_vec()));
             return;
         }
-        // A picture whose last packet bore no marker ends where the next begins.
+        // A new timestamp also ends a frame, in case its last packet had no marker.
         if self
             .open
             .as_ref()
@@ -158,7 +158,7 @@ impl Assembler {
         }
     }
 
-    /// Adds a payload to the open picture; none: it can't be read, or there is too much of it.
+    /// Appends a payload to the partial frame. Returns `None` if it is malformed or the frame grows too large.
     fn append(&mut self, payload: &Bytes) -> Option<()> {
         let open = self.open.as_mut()?;
         match self.codec {
@@ -188,7 +188,7 @@ impl Assembler {
         } else {
             open.key
         };
-        // Parameter sets that came alone are no picture.
+        // Parameter sets on their own leave the frame empty.
         if open.picture.bytes.is_empty() || (self.waits && !key) {
             return;
         }
@@ -211,7 +211,7 @@ impl Assembler {
     }
 }
 
-/// Bytes of a VP8 payload descriptor (RFC 7741).
+/// Length of the VP8 payload descriptor (RFC 7741).
 fn vp8_descriptor(payload: &[u8]) -> Option<usize> {
     let mut at = 1;
     if payload.first()? & 0x80 != 0 {

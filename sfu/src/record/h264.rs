@@ -1,6 +1,7 @@
-//! What a recording must know of H.264: RTP payloads to units (RFC 6184), parameter sets, the picture's size.
+//! H.264 depacketization (RFC 6184): converts RTP payloads to length-prefixed NAL units and collects parameter sets.
 //!
-//! Why not `rtc`'s depacketizer: version 0.21.1 indexes past the end of a cut STAP-A, and it keeps no parameter sets.
+//! The depacketizer of `rtc` 0.21.1 is not used because it indexes out of bounds on a truncated STAP-A and does not
+//! keep parameter sets.
 
 const IDR: u8 = 5;
 const SPS: u8 = 7;
@@ -9,26 +10,26 @@ const DELIMITER: u8 = 9;
 const STAP_A: u8 = 24;
 const FU_A: u8 = 28;
 
-/// The newest sequence and picture parameter sets; empty until they came.
+/// The latest sequence and picture parameter sets. Each is empty until received.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sets {
-    /// Sequence parameter set, its unit header included.
+    /// Sequence parameter set, including its NAL header.
     pub sps: Vec<u8>,
-    /// Picture parameter set, its unit header included.
+    /// Picture parameter set, including its NAL header.
     pub pps: Vec<u8>,
 }
 
-/// A picture's units, each with its length before it.
+/// One frame's length-prefixed NAL units.
 #[derive(Debug, Default)]
 pub(super) struct Picture {
     pub(super) bytes: Vec<u8>,
     pub(super) idr: bool,
-    /// Where the unit begins whose fragments are coming; its length is written with the last of them.
+    /// Offset of the FU-A unit under assembly. Its length is written with the last fragment.
     fragment: Option<usize>,
 }
 
 impl Picture {
-    /// Adds a payload's units; none: it can't be read.
+    /// Appends a payload's NAL units. Returns `None` if it is malformed.
     pub(super) fn append(&mut self, payload: &[u8], sets: &mut Sets) -> Option<()> {
         let first = *payload.first()?;
         match first & 0x1f {
@@ -85,13 +86,13 @@ impl Picture {
         Some(())
     }
 
-    /// No unit is cut short.
+    /// Whether no fragmented unit is left unfinished.
     pub(super) fn is_whole(&self) -> bool {
         self.fragment.is_none()
     }
 }
 
-/// Bits of a parameter set, most significant first.
+/// Reads bits, most significant first.
 struct Bits<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -109,7 +110,7 @@ impl Bits<'_> {
         (0..count).try_fold(0, |value: u32, _| Some(value << 1 | self.bit()?))
     }
 
-    /// Unsigned Exp-Golomb; a signed one has the same length.
+    /// Reads an unsigned Exp-Golomb code. It also skips a signed one, which has the same length.
     fn number(&mut self) -> Option<u32> {
         let mut zeros = 0;
         while self.bit()? == 0 {
@@ -138,11 +139,11 @@ impl Bits<'_> {
     }
 }
 
-/// Width and height that a sequence parameter set gives, cropped.
+/// The cropped width and height in a sequence parameter set.
 pub fn size(sps: &[u8]) -> Option<(u16, u16)> {
     let mut bytes = Vec::with_capacity(sps.len());
     for &byte in sps.get(1..)? {
-        // Emulation prevention: 00 00 03.
+        // Remove emulation prevention bytes (00 00 03).
         if !(byte == 3 && bytes.ends_with(&[0, 0])) {
             bytes.push(byte);
         }

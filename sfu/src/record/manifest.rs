@@ -1,75 +1,75 @@
-//! What a recording consists of, as kept beside it: its files, their times, digests and holes.
+//! The manifest stored with each recording: its files, with their times, digests and gaps.
 //!
-//! The manifest is written again after each segment, so what a crash leaves is a recording that ends there: it isn't
-//! `complete`, and nobody adds to it. Its node closes it when it starts again (`Manifest::close`). Playlists are made of it
-//! by whoever serves them.
+//! It is rewritten after every segment, so a crash leaves a valid recording that is not marked `complete`. The node
+//! finalizes such a recording when it restarts (`Manifest::close`). Playlists are generated from the manifest on
+//! request.
 
 use crate::record::segment::{Mark, Segment, sha256};
 use serde::{Deserialize, Serialize};
 
-/// The form of a manifest. A reader that meets another one leaves the recording alone.
+/// The manifest's format tag. Readers must not touch a recording with a different tag.
 pub const FORMAT: &str = "rushroom-recording/1";
 
-/// An initialization file.
+/// An initialization segment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Init {
-    /// Its name.
+    /// File name.
     pub name: String,
-    /// Its tracks (RFC 6381).
+    /// Codecs string (RFC 6381).
     pub codecs: String,
-    /// Bytes.
+    /// File size.
     pub bytes: u64,
-    /// Its digest.
+    /// Hex digest of the file.
     pub sha256: String,
 }
 
-/// A segment that is in the store, or one that never came there.
+/// A media segment, stored or missing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Its name.
+    /// File name.
     pub name: String,
-    /// Its initialization file: an index into `Manifest::inits`.
+    /// Index into `Manifest::inits`.
     pub init: usize,
-    /// When it starts, microseconds.
+    /// Start, as Unix time.
     pub start_us: u64,
-    /// How long it is, microseconds.
+    /// Duration.
     pub duration_us: u64,
-    /// Bytes.
+    /// File size.
     pub bytes: u64,
-    /// Its digest.
+    /// Hex digest of the file.
     pub sha256: String,
-    /// Something is missing in it or right before it.
+    /// Whether media was lost in or immediately before this segment.
     pub lossy: bool,
-    /// It was dropped: the store was too slow, or refused it.
+    /// Whether the file is absent because the store was too slow or rejected it.
     pub missing: bool,
-    /// A moment of it on the auction's clock, too. None: that clock wasn't heard, or stood.
+    /// Relates this segment to the auction's clock. `None` if that clock was unavailable or stalled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mark: Option<Mark>,
 }
 
-/// A recording.
+/// The index of one recording.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// `FORMAT`.
+    /// Always `FORMAT`.
     pub format: String,
     /// The auction.
     pub auction: String,
-    /// The stream: each publication is a recording of its own.
+    /// The stream id. Each publication is a separate recording.
     pub stream: String,
     /// The node that recorded it.
     pub node: u64,
-    /// Nothing comes any more.
+    /// Whether the recording has ended.
     pub complete: bool,
-    /// Its node ended before the stream did: what came after the last segment is lost.
+    /// Whether the node stopped before the stream did, losing everything after the last segment.
     pub broken_off: bool,
-    /// Its initialization files.
+    /// Initialization segments.
     pub inits: Vec<Init>,
-    /// Its segments, in order.
+    /// Media segments, in order.
     pub segments: Vec<Entry>,
 }
 
 impl Manifest {
-    /// An empty one.
+    /// An empty manifest.
     pub fn new(node: u64, auction: &str, stream: &str) -> Manifest {
         Manifest {
             format: FORMAT.into(),
@@ -80,7 +80,7 @@ impl Manifest {
         }
     }
 
-    /// Adds a segment. Tells the files to store, by name: what it brings, in the order in which to write it.
+    /// Adds a segment. Returns the names and contents of its files, in the order in which to store them.
     pub fn add(&mut self, segment: Segment) -> Vec<(String, Vec<u8>)> {
         let mut files = Vec::new();
         if let Some(init) = segment.init {
@@ -112,14 +112,14 @@ impl Manifest {
         files
     }
 
-    /// This segment never came to the store.
+    /// Marks a segment as missing from the store.
     pub fn missed(&mut self, name: &str) {
         for entry in self.segments.iter_mut().filter(|entry| entry.name == name) {
             entry.missing = true;
         }
     }
 
-    /// Ends what its node left open when it crashed. False: there was nothing to end.
+    /// Finalizes a recording that a crash left open. Returns false if it was already complete.
     pub fn close(&mut self) -> bool {
         let open = !self.complete;
         (self.complete, self.broken_off) = (true, self.broken_off || open);

@@ -1,10 +1,10 @@
-//! Recording: what came in by RTP, put into files as it is, never re-encoded.
+//! Recording: remuxes a stream's RTP packets into fragmented MP4, without re-encoding.
 //!
 //! ```text
-//!   Tap --packets--> Assembler --frames--> Segmenter --segments (fragmented MP4)--> Backlog --> Writer: files, manifest
+//!   Tap --packets--> Depacketizer --frames--> Segmenter --segments--> Backlog --> Writer --files, manifest--> store
 //! ```
 //!
-//! Between tap and backlog all is values in, values out: no I/O, no clock. The store is a port, `Shelf`.
+//! The depacketizer and the segmenter use no I/O and no clock. The node supplies the store as a `RecordingStore`.
 
 mod backlog;
 pub mod depacketizer;

@@ -1,6 +1,6 @@
-//! Frames to fragmented MP4 (CMAF): one file that tells what the tracks are, then a fragment for each segment.
+//! Writes fragmented MP4 (CMAF): an initialization segment, then one fragment per media segment.
 //!
-//! The boxes are `mp4-atom`'s; here is only what goes into them. Track 1 is the picture, track 2 the sound.
+//! `mp4-atom` encodes the boxes.
 
 use crate::record::h264;
 use forward::Codec;
@@ -10,34 +10,34 @@ use mp4_atom::{
     TrunEntry, TrunSamples, Url, Visual, Vmhd, Vp08, Vp09, VpcC,
 };
 
-/// The picture's track.
+/// Id of the video track.
 const VIDEO: u32 = 1;
-/// The sound's track.
+/// Id of the audio track.
 const AUDIO: u32 = 2;
-/// Sample flags: needs no other; and: needs others, isn't one to start with (ISO/IEC 14496-12, 8.8.3.1).
+/// Sample flags for sync and non-sync samples (ISO/IEC 14496-12, 8.8.3.1).
 const SYNC: u32 = 0x0200_0000;
 const DELTA: u32 = 0x0101_0000;
 
-/// A file that couldn't be written: its values don't fit their boxes.
+/// A value does not fit its MP4 box.
 #[derive(Debug, thiserror::Error)]
 #[error("a recording's box: {0}")]
 pub struct BoxError(#[from] mp4_atom::Error);
 
-/// What a picture's track is.
+/// The format of a video track.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Video {
-    /// Its codec.
+    /// The codec.
     pub codec: Codec,
-    /// Pixels.
+    /// Width in pixels.
     pub width: u16,
-    /// Pixels.
+    /// Height in pixels.
     pub height: u16,
-    /// H.264's parameter sets.
+    /// H.264 parameter sets. Empty for other codecs.
     pub sets: h264::Sets,
 }
 
 impl Video {
-    /// Reads it from a picture that needs no other; none: it can't be read.
+    /// Reads the format from a keyframe. Returns `None` if it is malformed or the codec is unsupported.
     pub fn of(codec: Codec, key: &[u8], sets: &h264::Sets) -> Option<Video> {
         let (width, height) = match codec {
             Codec::Vp8 => vp8_size(key)?,
@@ -58,12 +58,12 @@ impl Video {
         })
     }
 
-    /// Whether its initialization file does for that picture, too: VP8 and VP9 tell their size in each keyframe.
+    /// Whether `other` can share this format's initialization segment. VP8 and VP9 carry their size in every keyframe.
     pub fn serves(&self, other: &Video) -> bool {
         self.codec == other.codec && (self.codec != Codec::H264 || self == other)
     }
 
-    /// Its name in an HLS playlist (RFC 6381).
+    /// The codecs string for an HLS playlist (RFC 6381).
     pub fn name(&self) -> String {
         match (self.codec, self.sets.sps.as_slice()) {
             (Codec::H264, [_, profile, flags, level, ..]) => format!("avc1.{profile:02x}{flags:02x}{level:02x}"),
@@ -116,7 +116,8 @@ fn vp8_size(key: &[u8]) -> Option<(u16, u16)> {
 }
 
 fn vp9_size(key: &[u8]) -> Option<(u16, u16)> {
-    // Profile 0 (the only one that is negotiated): a byte of flags, the sync code, 4 bits of colour, 16 + 16 of size.
+    // Profile 0, the only one negotiated: a flags byte, the sync code, 4 bits of color config, then 16 bits each for
+    // width and height.
     let [first, 0x49, 0x83, 0x42, a, b, c, d, e, ..] = key else {
         return None;
     };
@@ -128,12 +129,12 @@ fn vp9_size(key: &[u8]) -> Option<(u16, u16)> {
     Some((size.0.checked_add(1)?, size.1.checked_add(1)?))
 }
 
-/// The tracks of a file.
+/// The tracks of an initialization segment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tracks {
-    /// The picture.
+    /// The video format, if there is video.
     pub video: Option<Video>,
-    /// There is sound (Opus).
+    /// Whether there is an Opus track.
     pub audio: bool,
 }
 
@@ -180,7 +181,7 @@ fn minf(entry: Entry) -> Minf {
     }
 }
 
-/// The file that players read first.
+/// Encodes the initialization segment.
 pub fn init(tracks: &Tracks) -> Result<Vec<u8>, BoxError> {
     let mut trak = Vec::new();
     if let Some(video) = &tracks.video {
@@ -243,16 +244,16 @@ pub fn init(tracks: &Tracks) -> Result<Vec<u8>, BoxError> {
     Ok(file)
 }
 
-/// A frame with its place in time, in its track's clock from the recording's start.
+/// A frame with its timing, in the track's timescale and relative to the start of the recording.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sample {
-    /// When it is shown.
+    /// Presentation time.
     pub at: u64,
-    /// How long.
+    /// Duration.
     pub duration: u32,
-    /// Needs no other.
+    /// Whether this is a sync sample.
     pub key: bool,
-    /// Its bytes.
+    /// The encoded frame.
     pub data: Vec<u8>,
 }
 
@@ -296,12 +297,12 @@ fn moof(number: u32, tracks: [(u32, &[Sample]); 2], mut offset: usize) -> Result
     Ok(bytes)
 }
 
-/// A segment's fragment. `number` starts at 1.
+/// Encodes a media segment (`moof` and `mdat`). `number` starts at 1.
 pub fn fragment(number: u32, video: &[Sample], audio: &[Sample]) -> Result<Vec<u8>, BoxError> {
-    /// Size and kind of the box that holds the samples.
+    /// Length of the `mdat` header.
     const HEAD: usize = 8;
     let tracks = [(VIDEO, video), (AUDIO, audio)];
-    // Offsets count from this box's own start: its length is known by writing it once without them.
+    // Data offsets are relative to the start of the `moof`, so encode it once to learn its length.
     let length = moof(number, tracks, 0)?.len();
     let mut bytes = moof(number, tracks, length + HEAD)?;
     let data = video

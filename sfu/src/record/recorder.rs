@@ -1,20 +1,20 @@
-//! A stream's packets to segments: which of its tracks are recorded, where their frames lie in time, and when a segment ends.
+//! The recorder task: selects the tracks to record, timestamps their frames, and requests keyframes to end segments.
 //!
-//! Of a picture in several sizes the largest is recorded that is sent. The sizes come up one by one, so what comes of them first is
-//! held until it is known which there are. Another size takes over where a segment ends, or where nothing comes of the old
-//! one any more, and always with a keyframe:
+//! With simulcast, the highest active layer is recorded. Layers start one by one, so the first packets are buffered
+//! until all are known. The recorder changes layers at the end of a segment or when its layer goes silent, always on a
+//! keyframe:
 //!
 //! ```text
 //!   q     p p p p p p p p
 //!   h       p p p p p p
-//!   f           K p p p p p p p . . . . .    the seller's uplink got narrow
+//!   f           K p p p p p p p . . . . .    the publisher's uplink is congested
 //!   h                         p p p K p p
-//!         |held |f is recorded      |h is
+//!         |buffer|f is recorded     |h is recorded
 //! ```
 //!
-//! Frames are placed by their capture instant, as the seller's reports tell it; until then by their arrival. What an auction's events
-//! say of time they say by its shard's clock: so that a bid or a close can be found in the pictures, each segment bears a
-//! moment that was seen on both clocks.
+//! Frames are placed by capture time once sender reports provide it, and by arrival time before that. Auction events
+//! use the shard's clock, so each segment carries a `Mark` that relates the two clocks. This locates a bid or the close
+//! in the video.
 
 use crate::record::backlog::{Backlog, Room};
 use crate::record::depacketizer::{Assembler, Frame, Packet};
@@ -27,20 +27,21 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-/// Packets that a track may be ahead of a missing one: more than the seller is asked for it again.
+/// Reorder window in packets, long enough to outlast the NACK retries to the publisher.
 const WINDOW: usize = 256;
-/// How often the auction's clock is looked at, and how often at most the seller is asked for a keyframe, µs.
+/// Interval between samples of the auction's clock, and minimum interval between keyframe requests.
 const EVERY_US: i64 = 1_000_000;
-/// How long sizes are waited for after the first packet of one, µs. A browser sends them within a few tenths of a second.
+/// How long to wait for further simulcast layers after the first. A browser starts all within a few hundred
+/// milliseconds.
 const OPENING_US: i64 = 1_500_000;
-/// A size of which nothing came for so long isn't sent any more, µs.
+/// A layer that sends nothing for this long is inactive.
 const SILENT_US: i64 = 1_500_000;
 
-/// A track on its way into segments.
+/// A track that is being recorded.
 struct Reel {
     track: Arc<Track>,
     assembler: Assembler,
-    /// When its newest packet came, by the media clock, µs.
+    /// Arrival time of the latest packet, on the media clock.
     heard_us: i64,
 }
 
@@ -53,7 +54,7 @@ impl Reel {
         }
     }
 
-    /// The frames that are whole with this packet, and the moments of the media clock at which they were captured.
+    /// Returns the frames that this packet completes, each with its capture time on the media clock.
     fn push(&mut self, taken: &Taken, clock: Clock) -> Vec<(Frame, i64)> {
         let header = &taken.stored.header;
         let frames = self.assembler.push(Packet {
@@ -72,37 +73,37 @@ impl Reel {
     }
 }
 
-/// Wall time of a moment of the media clock, whose zero is at `zero_us`.
+/// Converts a media clock time to Unix time. `zero_us` is the Unix time of the media clock's start.
 fn wall_us(zero_us: i64, at: i64) -> u64 {
     u64::try_from(zero_us.saturating_add(at)).unwrap_or(0)
 }
 
-/// Makes a stream's packets to segments.
+/// Turns one stream's packets into segments.
 pub(super) struct Taker {
     live: Weak<Live>,
     clock: Clock,
-    /// Wall time of the media clock's zero, µs.
+    /// Unix time of the media clock's start.
     zero_us: i64,
-    /// The stream has a picture: the recording starts with that.
+    /// Whether the stream has video, in which case the recording starts with it.
     video: bool,
     limits: Limits,
     picture: Option<Reel>,
-    /// The size that takes over with its next keyframe.
+    /// The layer that takes over at its next keyframe.
     next: Option<Reel>,
     sound: Option<Reel>,
     segmenter: Option<Segmenter>,
-    /// Until when sizes of the picture are waited for, µs. None: it has one size, or didn't come yet.
+    /// End of the wait for simulcast layers. `None` without simulcast, or before the first layer.
     opens_us: Option<i64>,
-    /// What came meanwhile, and how much that may be.
+    /// Packets buffered during that wait, and their limit.
     held: Vec<Taken>,
     held_max: usize,
     auction: String,
     stamps: Arc<dyn Stamps>,
-    /// When the auction's clock was looked at.
+    /// When the auction's clock was last sampled.
     looked_us: i64,
-    /// The newest moment on both clocks that no segment bears yet.
+    /// The latest clock sample, until it is attached to a segment.
     mark: Option<Mark>,
-    /// Since when the segment that is being filled has been, and when a keyframe was last asked for.
+    /// When the current segment started, and when a keyframe was last requested.
     since_us: i64,
     asked_us: i64,
 }
@@ -135,7 +136,7 @@ impl Taker {
         }
     }
 
-    /// Until the stream ends; what is queued then is still taken.
+    /// Runs until the stream ends and the packet queue is drained.
     pub(super) async fn run(
         mut self,
         mut packets: mpsc::Receiver<Taken>,
@@ -162,7 +163,7 @@ impl Taker {
             }
             self.want_key(taken.track);
         }
-        // A stream that was over before it was known what it has.
+        // The stream may have ended during the wait for layers.
         for taken in std::mem::take(&mut self.held) {
             self.record(&taken, backlog)?;
         }
@@ -172,7 +173,7 @@ impl Taker {
         Ok(())
     }
 
-    /// Whether it isn't known yet which sizes the picture comes in.
+    /// Whether to keep buffering because more simulcast layers may appear.
     fn opens(&mut self, taken: &Taken) -> bool {
         if self.picture.is_some() || !self.video {
             return false;
@@ -199,7 +200,7 @@ impl Taker {
         backlog.push(segment)
     }
 
-    /// Looks at both clocks, now and then.
+    /// Samples the auction's clock against the media clock, at most once per `INTERVAL_US`.
     fn look(&mut self) {
         let now = self.clock.us();
         if now < self.looked_us.saturating_add(EVERY_US) {
@@ -212,15 +213,16 @@ impl Taker {
         }
     }
 
-    /// The picture's largest size that is sent. None: it has only one.
+    /// The highest active simulcast layer. `None` without simulcast.
     fn largest(&self) -> Option<Arc<Track>> {
         let live = self.live.upgrade()?;
         let largest = live.layers(self.clock.ms()).pop()?;
         live.track(largest.track)
     }
 
-    /// A segment ends with a keyframe only, and an encoder that nobody asks makes none for minutes. The ask goes past the
-    /// viewers' gate: it is rare, and theirs must not wait for it.
+    /// Requests a keyframe when the segment is due or the layer is silent. Segments end only at keyframes, and an
+    /// encoder may produce none for minutes. The request bypasses the viewers' throttle, because it is rare and must
+    /// not delay theirs.
     fn want_key(&mut self, came: u8) {
         let now = self.clock.us();
         let is_sound = self.sound.as_ref().is_some_and(|reel| reel.track.number == came);
@@ -244,7 +246,7 @@ impl Taker {
         }
     }
 
-    /// Makes reels for the first sound and for the picture's largest size; others aren't recorded.
+    /// Selects the first audio track and the highest video layer for recording.
     fn know(&mut self, number: u8) {
         let Some(track) = self.live.upgrade().and_then(|live| live.track(number)) else {
             return;

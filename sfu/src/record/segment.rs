@@ -1,8 +1,8 @@
-//! Frames to segments: where a recording is cut, and what each piece is.
+//! Cuts a stream's frames into media segments.
 //!
-//! A segment starts with a picture that needs no other, so each can be played alone (and a clip is a run of whole
-//! segments). A track is placed on the recording's time once, by its first frame; from then on its own clock counts. Where another
-//! size of the picture goes on, that is another track: what it covers of the old one is left out.
+//! Every segment starts with a keyframe, so it plays on its own and a clip is a run of whole segments. A track's first
+//! frame anchors it on the recording's timeline, and its RTP timestamps place the rest. A layer switch anchors the
+//! video again and drops the old layer's frames that overlap the new one.
 
 use crate::record::depacketizer::Frame;
 use crate::record::h264::Sets;
@@ -12,44 +12,44 @@ use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use std::fmt::Write as _;
 
-/// Where a recording is cut.
+/// When to start a new segment.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// The first keyframe after this much is the next segment's start; sound alone is cut right there.
+    /// A segment ends at the first keyframe after this duration. Audio-only segments end right at it.
     pub segment_ms: u64,
-    /// Bytes of a segment: what comes above is left out until the next keyframe, and told as loss.
+    /// Maximum segment size. Beyond it, frames are dropped until the next keyframe and the segment is marked lossy.
     pub bytes_max: usize,
 }
 
-/// One moment on two clocks: the recording's, and the one by which the auction's events are told.
+/// One instant on both the recording's clock and the auction's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mark {
-    /// By the clock that places frames, microseconds.
+    /// Time on the recording's clock (Unix time).
     pub at_us: u64,
-    /// What the auction's clock read then, milliseconds.
+    /// Time on the auction's clock.
     pub stamp_ms: u64,
 }
 
-/// A piece of a recording.
+/// A media segment with its metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Segment {
-    /// Its place in the recording, from 1.
+    /// Sequence number, from 1.
     pub number: u32,
-    /// When it starts, by the clock that gave `at_us`.
+    /// Start on the recording's clock.
     pub start_us: u64,
-    /// How long it is.
+    /// Duration.
     pub duration_us: u64,
-    /// Something is missing in it or right before it.
+    /// Whether media was lost in or immediately before this segment.
     pub lossy: bool,
-    /// A new initialization file, if its tracks aren't the last segment's.
+    /// A new initialization segment, if the tracks differ from the previous segment's.
     pub init: Option<Vec<u8>>,
-    /// What its tracks are.
+    /// The track formats.
     pub tracks: Tracks,
-    /// The fragment.
+    /// The encoded fragment.
     pub bytes: Vec<u8>,
     /// SHA-256 of `bytes`, in hex.
     pub sha256: String,
-    /// A moment that was seen on both clocks while it was filled; whoever looks at clocks sets it.
+    /// A clock sample taken during this segment. Set by the recorder.
     pub mark: Option<Mark>,
 }
 
@@ -64,16 +64,16 @@ pub fn sha256(bytes: &[u8]) -> String {
         })
 }
 
-/// One track on its way into segments.
+/// One track's samples that are not in a segment yet.
 #[derive(Debug, Default)]
 struct Line {
-    /// The first frame's ticks, and its place on the recording's time.
+    /// The first frame's RTP time and its position on the recording's timeline.
     anchor: Option<(u64, u64)>,
     samples: Vec<Sample>,
-    /// The last sample's duration, for one that has no next.
+    /// The most recent sample duration, used for a sample that has no successor.
     usual: u32,
     bytes: usize,
-    /// The end of what was taken.
+    /// End time of the samples already emitted.
     taken: u64,
 }
 
@@ -90,7 +90,7 @@ impl Line {
         at + ticks.saturating_sub(first)
     }
 
-    /// Leaves out what starts at or after this; the last sample lasts until then.
+    /// Drops samples at or after `at`, and makes the last remaining one end there.
     fn end(&mut self, at: u64) {
         self.samples.retain(|sample| sample.at < at);
         if let Some(last) = self.samples.last_mut() {
@@ -99,7 +99,7 @@ impl Line {
         self.bytes = self.samples.iter().map(|sample| sample.data.len()).sum();
     }
 
-    /// False: it isn't later than the last one.
+    /// Appends a sample. Returns false if it is not later than the previous one.
     fn push(&mut self, at: u64, key: bool, data: Vec<u8>) -> bool {
         if let Some(last) = self.samples.last_mut() {
             let Some(duration) = at.checked_sub(last.at).filter(|d| *d > 0) else {
@@ -118,7 +118,7 @@ impl Line {
         true
     }
 
-    /// Takes what starts before `until`.
+    /// Removes and returns the samples that start before `until`.
     fn take(&mut self, until: u64) -> Vec<Sample> {
         let keep = self.samples.partition_point(|sample| sample.at < until);
         let rest = self.samples.split_off(keep);
@@ -138,7 +138,7 @@ impl Line {
 pub struct Segmenter {
     limits: Limits,
     codec: Option<Codec>,
-    /// The recording's zero.
+    /// Start of the recording.
     start_us: Option<u64>,
     video: Line,
     audio: Line,
@@ -147,7 +147,7 @@ pub struct Segmenter {
     number: u32,
     lossy: bool,
     full: bool,
-    /// The next picture is of another track.
+    /// Whether the next video frame belongs to a different layer.
     turns: bool,
 }
 
@@ -159,7 +159,7 @@ fn us(ticks: u64, rate: u64) -> u64 {
 }
 
 impl Segmenter {
-    /// `codec`: of the picture, if there is one.
+    /// `codec` is the video codec, or `None` for audio only.
     pub fn new(codec: Option<Codec>, limits: Limits) -> Segmenter {
         Segmenter {
             limits,
@@ -176,15 +176,16 @@ impl Segmenter {
         }
     }
 
-    /// The pictures go on with those of another track, from its next one that needs no other.
+    /// Announces a layer switch, which takes effect at the next keyframe.
     pub fn turn(&mut self) {
         self.turns = true;
     }
 
-    /// Takes a sound frame; `at_us`: when it was captured (or came), by a clock that both tracks share.
+    /// Adds an audio frame and returns the segment that it ends, if any. `at_us` is its capture or arrival time, on a
+    /// clock shared with the video.
     pub fn audio(&mut self, frame: Frame, at_us: u64) -> Result<Option<Segment>, BoxError> {
         if self.codec.is_some() && self.video.anchor.is_none() {
-            // The recording starts with a picture.
+            // The recording starts with a video frame.
             return Ok(None);
         }
         let start = *self.start_us.get_or_insert(at_us);
@@ -200,7 +201,7 @@ impl Segmenter {
         Ok(segment)
     }
 
-    /// Takes a picture; `sets`: H.264's parameter sets as they are now.
+    /// Adds a video frame and returns the segment that it ends, if any. `sets` are the current H.264 parameter sets.
     pub fn video(&mut self, frame: Frame, at_us: u64, sets: &Sets) -> Result<Option<Segment>, BoxError> {
         let Some(codec) = self.codec else { return Ok(None) };
         let seen = if frame.key {
@@ -234,12 +235,12 @@ impl Segmenter {
         Ok(segment)
     }
 
-    /// The stream ended: what is left.
+    /// Returns the final segment, if any samples remain.
     pub fn finish(&mut self) -> Result<Option<Segment>, BoxError> {
         self.cut(u64::MAX, 1)
     }
 
-    /// Once a segment is full it stays so: a picture in its middle can't be missing.
+    /// Whether `more` bytes fit. A full segment stays full, since frames after a dropped one would not decode.
     fn room(&mut self, more: usize) -> bool {
         self.full |= self.video.bytes + self.audio.bytes + more > self.limits.bytes_max;
         self.lossy |= self.full;

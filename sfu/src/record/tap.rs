@@ -1,11 +1,11 @@
-//! Where a recording takes its packets: beside the stage, by a queue that never holds the packet path back.
+//! Configures and starts a stream's recording. Only the origin records.
 //!
 //! ```text
-//!   Stage::push --offer (never waits)--> queue --> Taker (assembles, cuts) --> Backlog --> Writer --> store
+//!   StreamHub::push --> Tap (bounded queue) --> Recorder --> Backlog --> Writer --> store
 //! ```
 //!
-//! Each live stream is recorded at its origin only. A packet that finds the queue full is left out: the assembler sees the
-//! gap in the sequence, waits for a keyframe, and the segment says `lossy`.
+//! The tap never blocks the packet path. If its queue is full, the packet is dropped: the depacketizer sees the gap and
+//! waits for a keyframe, and the segment is marked `lossy`.
 
 use crate::metrics;
 use crate::record::backlog::Backlog;
@@ -19,32 +19,32 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// The clocks by which auctions tell their events.
+/// Reads the clock that timestamps an auction's events.
 pub trait Stamps: Send + Sync + std::fmt::Debug {
-    /// What an auction's clock reads now, ms. None: nobody knows, or it stands. Must not wait.
+    /// The auction's current time in milliseconds, or `None` if it is unknown or stalled. Must not block.
     fn now(&self, auction: &str) -> Option<u64>;
 }
 
-/// How and where this node records.
+/// Recording configuration of a node.
 #[derive(Clone, Debug)]
 pub struct Recording {
-    /// This node, as manifests name it.
+    /// This node's id, for manifests.
     pub node: u64,
-    /// The auctions' clocks.
+    /// Source of auction time.
     pub stamps: Arc<dyn Stamps>,
-    /// Where the files go.
+    /// Where the files are stored.
     pub shelf: Arc<dyn Shelf>,
-    /// The first keyframe after this much starts the next segment.
+    /// Target segment duration. A segment ends at the first keyframe after it.
     pub segment: Duration,
-    /// Bytes of a segment; more is left out until a keyframe.
+    /// Maximum segment size. Beyond it, frames are dropped until the next keyframe.
     pub segment_bytes: usize,
-    /// Segments that may wait for the store, per stream.
+    /// Maximum segments queued for the store, per stream.
     pub segments: usize,
-    /// Packets that may wait to be assembled, per stream.
+    /// Maximum packets queued for the recorder, per stream.
     pub packets: usize,
 }
 
-/// A packet on its way into a recording.
+/// A packet queued for the recorder.
 #[derive(Debug)]
 pub(super) struct Taken {
     pub(super) track: u8,
@@ -52,12 +52,12 @@ pub(super) struct Taken {
     pub(super) stored: Arc<Stored>,
 }
 
-/// The stage's end of the queue.
+/// The sending end of the recorder's queue.
 #[derive(Debug)]
 pub(crate) struct Tap(mpsc::Sender<Taken>);
 
 impl Tap {
-    /// Gives a packet to the recording, or leaves it out; never waits.
+    /// Queues a packet, or drops it if the queue is full.
     pub(crate) fn offer(&self, track: u8, sequence: u64, stored: &Arc<Stored>) {
         let stored = stored.clone();
         let taken = Taken {
@@ -71,17 +71,17 @@ impl Tap {
     }
 }
 
-/// What a stream is recorded as.
+/// The stream to record.
 pub(crate) struct Subject<'a> {
     pub(crate) auction: &'a str,
     pub(crate) live: &'a Arc<Live>,
-    /// Its seller offers a picture: the recording starts with that.
+    /// Whether the publisher offered video, in which case the recording starts with it.
     pub(crate) video: bool,
     /// Cancelled when the publication ends.
     pub(crate) stop: CancellationToken,
 }
 
-/// Starts a stream's recording.
+/// Spawns the recorder and writer tasks, unless the stream is already being recorded.
 pub(crate) fn start(how: &Recording, subject: Subject<'_>, clock: Clock, tasks: &TaskTracker) {
     let (packets, taken) = mpsc::channel(how.packets.max(16));
     if subject.live.tap.set(Tap(packets)).is_err() {

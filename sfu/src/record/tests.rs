@@ -1,6 +1,6 @@
-//! Recordings of real pictures (the demo's VP8 clip), of losses and of bytes from anywhere.
-//! With the feature `ffmpeg` its program reads what we wrote (and encodes H.264):
-//! `cargo test -p sfu --lib --features ffmpeg record`.
+//! Recording tests with real video (the demo's VP8 clip), packet loss and arbitrary payloads.
+//! The `ffmpeg` feature adds tests in which ffmpeg encodes H.264 input and decodes the output: `cargo test -p sfu --lib
+//! --features ffmpeg record`.
 #![allow(clippy::unwrap_used)]
 
 use super::depacketizer::{Assembler, Frame, Packet};
@@ -22,10 +22,10 @@ const LIMITS: Limits = Limits {
     segment_ms: 1_000,
     bytes_max: 64 << 20,
 };
-/// Ticks of a picture at 30 a second.
+/// RTP ticks per frame at 30 fps.
 const PICTURE: u32 = 3_000;
 
-/// The clip's first pictures.
+/// The first `count` frames of the clip.
 fn clip(count: usize) -> Vec<Bytes> {
     let file = Bytes::from_static(include_bytes!("../../../router/client/assets/clip.ivf"));
     assert_eq!(&file[8..12], b"VP80");
@@ -69,7 +69,7 @@ fn assemble(codec: Codec, packets: &[Packet]) -> (Vec<Frame>, Assembler) {
     (frames, assembler)
 }
 
-/// A recording of these pictures, with sound of silence beside them.
+/// Records these video frames together with silent audio.
 fn record(codec: Codec, frames: Vec<Frame>, sets: &Sets) -> Vec<Segment> {
     let mut segmenter = Segmenter::new(Some(codec), LIMITS);
     let mut segments = Vec::new();
@@ -102,7 +102,7 @@ fn the_clip_comes_out_as_it_went_in() {
     assert!(frames[0].key);
 }
 
-/// Parameter sets that x264 wrote, and the sizes it was given.
+/// The parameter sets were produced by x264 for the expected sizes.
 #[test]
 fn a_picture_s_size_is_read_from_its_parameter_set() {
     #[track_caller]
@@ -122,7 +122,7 @@ fn a_picture_s_size_is_read_from_its_parameter_set() {
     check("", None);
 }
 
-/// Samples of each track in a fragment, read back box by box.
+/// Parses a fragment and returns each track's id and sample count.
 fn samples(fragment: &[u8]) -> Vec<(u32, usize)> {
     let mut rest = fragment;
     let mut found = Vec::new();
@@ -139,7 +139,7 @@ fn samples(fragment: &[u8]) -> Vec<(u32, usize)> {
 fn segments_are_whole_adjoining_and_named_in_the_manifest() {
     let (mut frames, _) = assemble(Codec::Vp8, &vp8(1));
     let key = frames.remove(0);
-    // One picture in 20 needs no other: cuts come at 40, 80, 120.
+    // Every 20th frame is a keyframe, so segments end at frames 40, 80 and 120.
     let frames: Vec<Frame> = (0..130u64)
         .map(|n| Frame {
             ticks: n * 3_000,
@@ -174,7 +174,8 @@ fn segments_are_whole_adjoining_and_named_in_the_manifest() {
     assert!(!manifest.close(), "it is closed once");
 }
 
-/// Two sizes of one picture, each by its own clock: the second goes on 30 pictures in, and overlaps the first by three.
+/// Records two layers with unrelated RTP timestamps. The second starts at frame 30 and overlaps the first by three
+/// frames.
 fn turned(codec: Codec, sets: [&Sets; 2], key: [Vec<u8>; 2]) -> Vec<Segment> {
     let mut segmenter = Segmenter::new(Some(codec), LIMITS);
     let mut segments = Vec::new();
@@ -216,7 +217,7 @@ fn another_size_of_the_picture_goes_on_where_the_old_one_ends() {
         sps: sps.to_vec(),
         pps: vec![0x68, 0xce, 0x3c, 0x80],
     };
-    // 640 x 368 less 8 rows, and the same with another level: another track to a player.
+    // 640 x 360 at two different levels, which need separate initialization segments.
     let small = sets(&[0x67, 0x42, 0xc0, 0x1e, 0xda, 0x02, 0x80, 0xbf, 0xe5, 0x84, 0x00]);
     let large = sets(&[0x67, 0x42, 0xc0, 0x1f, 0xda, 0x02, 0x80, 0xbf, 0xe5, 0x84, 0x00]);
     let slice = vec![0, 0, 0, 2, 0x65, 0x88];
@@ -253,7 +254,7 @@ fn too_many_bytes_are_left_out_until_a_keyframe_and_told() {
 }
 
 proptest! {
-    /// Whatever is lost or comes late: each frame that comes out is one that went in, and the first is a keyframe.
+    /// Under any loss and reordering, every output frame is an input frame, and the first is a keyframe.
     #[test]
     fn damage_never_comes_out(lost in proptest::collection::vec(any::<bool>(), 400), swaps in proptest::collection::vec((0usize..400, 1usize..12), 0..40)) {
         let pictures = clip(60);
@@ -320,7 +321,7 @@ fn run(program: &str, arguments: &[&str]) -> String {
 }
 
 #[cfg(feature = "ffmpeg")]
-/// Written as one file and decoded whole by ffmpeg, which says nothing against it.
+/// Concatenates the segments and asserts that ffmpeg decodes them without errors.
 fn decoded(name: &str, segments: Vec<Segment>, expect: &str) {
     let path = std::env::temp_dir().join(format!("rushroom-{}-{name}.mp4", std::process::id()));
     let mut file = Vec::new();

@@ -1,12 +1,12 @@
-//! Segments into a store, in order, each followed by the manifest that names it.
+//! Writes a recording's segments to the store in order, and updates the manifest after each.
 //!
 //! ```text
 //!   AUCTION/STREAM/init-0.mp4  000001.m4s  000002.m4s  …  manifest.json
 //! ```
 //!
-//! What the store doesn't take after some tries is told in the manifest as missing, and the next segment is tried. An
-//! initialization file is tried until it is there: what needs it is of no use without it. The manifest is put after what it
-//! names, so whoever reads it finds the files.
+//! A segment that fails all attempts is marked as missing, and the writer moves on. An initialization segment is
+//! retried before every later segment, since they depend on it. The manifest is written after the files it lists, so
+//! readers always find them.
 
 use crate::metrics::{self, Recorded};
 use crate::record::backlog::Backlog;
@@ -17,24 +17,24 @@ use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A file's tries before it is given up.
+/// Attempts per file.
 const TRIES: u32 = 5;
-/// The first pause between two tries; each next is twice as long.
+/// Delay before the first retry. It doubles with each further one.
 const PAUSE: Duration = Duration::from_millis(100);
-/// A try that takes longer has failed.
+/// Timeout of one attempt.
 const PUT_MAX: Duration = Duration::from_secs(10);
-/// The manifest's name.
+/// File name of the manifest.
 pub const MANIFEST: &str = "manifest.json";
 
-/// A store refused a file, or said nothing.
+/// The store failed to write a file.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct ShelfError(pub String);
 
-/// Where recordings lie.
+/// Storage for recordings, such as a directory or a bucket.
 #[async_trait]
 pub trait Shelf: Send + Sync + std::fmt::Debug {
-    /// Puts a file whole, in place of what had its name. Folders in `path` end in `/`.
+    /// Writes a complete file, replacing any existing one. `path` is separated by `/`.
     async fn put(&self, path: &str, bytes: Bytes) -> Result<(), ShelfError>;
 }
 
@@ -42,12 +42,11 @@ pub trait Shelf: Send + Sync + std::fmt::Debug {
 pub(crate) struct Writer {
     shelf: Arc<dyn Shelf>,
     manifest: Manifest,
-    /// Initialization files that aren't stored yet.
+    /// Initialization segments that are not stored yet.
     inits: Vec<(String, Bytes)>,
 }
 
 impl Writer {
-    /// An empty recording.
     pub(crate) fn new(shelf: Arc<dyn Shelf>, manifest: Manifest) -> Writer {
         Writer {
             shelf,
@@ -56,7 +55,7 @@ impl Writer {
         }
     }
 
-    /// Stores what comes until there is no more.
+    /// Stores segments until the backlog ends, then marks the manifest complete.
     pub(crate) async fn run(mut self, backlog: Arc<Backlog>) {
         while let Some(segment) = backlog.next().await {
             self.add(segment).await;
@@ -103,14 +102,14 @@ impl Writer {
     async fn tell(&self) {
         match serde_json::to_vec(&self.manifest) {
             Ok(bytes) => {
-                // If it isn't taken, the next one says all of it, too.
+                // A failure is harmless, as the next manifest supersedes this one.
                 let _ = self.put(MANIFEST, bytes.into()).await;
             }
             Err(error) => tracing::error!(%error, "a recording's manifest can't be written"),
         }
     }
 
-    /// False: given up.
+    /// Writes a file with retries. Returns false if all attempts failed.
     async fn put(&self, name: &str, bytes: Bytes) -> bool {
         let path = format!("{}/{}/{name}", self.manifest.auction, self.manifest.stream);
         let mut pause = PAUSE;
@@ -141,7 +140,7 @@ mod tests {
     use parking_lot::Mutex;
     use std::collections::BTreeMap;
 
-    /// Keeps files; refuses those whose name has a word of `refuses`, so many times.
+    /// An in-memory store. Each `failures` entry fails that many writes to paths that contain its text.
     #[derive(Debug, Default)]
     struct Folder {
         files: Mutex<BTreeMap<String, Bytes>>,
@@ -207,7 +206,7 @@ mod tests {
         check(&[], &[2], &[2]).await;
         check(&[("000002", TRIES - 1)], &[], &[]).await;
         check(&[("000002", TRIES)], &[], &[2]).await;
-        // Without the file that says what the tracks are a segment is of no use.
+        // A segment is useless without its initialization segment.
         check(&[("init-0", TRIES)], &[], &[1]).await;
         check(&[("manifest", TRIES)], &[], &[]).await;
     }

@@ -1,14 +1,14 @@
-//! The trunk: one encrypted UDP flow per node pair, for all streams that go between the two.
+//! Encryption and per-peer state of the trunk: one AES-256-GCM protected UDP flow per node pair, shared by all streams.
 //!
 //! ```text
-//!   child  --Subscribe (gRPC)-->  parent     answers with a key for this pair
-//!   child  <==media, pong======   parent     sealed with the key, counter as nonce
-//!   child  ===nack, keyframe, ping=> parent
+//!   child  --Subscribe (gRPC)------>  parent     the response carries the pair's key
+//!   child  <==media, pong===========  parent     encrypted with that key; the nonce is a counter
+//!   child  ===NACK, keyframe, ping=>  parent
 //! ```
 //!
-//! A key belongs to (parent, child) and both directions of it; the direction is part of the nonce, so the two counters
-//! can't collide. A key is never given to another process of the same node: a restarted child starts its counter anew, so it
-//! gets a new key. Datagrams with an unknown key, a wrong tag or an old counter are dropped unread.
+//! One key covers both directions of a (parent, child) pair. The direction is part of the nonce, so the two counters
+//! cannot collide. A restarted child resets its counter, so each process gets a new key. Datagrams with an unknown key,
+//! a bad tag or a replayed counter are dropped.
 
 use forward::parity::Need;
 use forward::trunk::{Frame, OUTER, PROTECT_MS};
@@ -16,22 +16,22 @@ use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 
-/// Counters that may come out of order.
+/// Size of the anti-replay window.
 const WINDOW: u64 = 1024;
-/// A trunk that carried media within this time is in use: its parent says at least each `HERE_MS` that it lives. ms
+/// A trunk is active for this long after it last carried media. The parent of an active trunk sends keepalives.
 pub(crate) const USED_MS: u64 = 2_000;
-/// A child expects it for a little less, so that it never waits for what won't come.
+/// The child expects keepalives for a shorter time, so that their regular end is not mistaken for a failure.
 const EXPECTED_MS: u64 = 1_500;
 const HERE_MS: u64 = 20;
-/// Length of a key's secret.
+/// Length of a trunk key in bytes.
 pub(crate) const SECRET: usize = 32;
 
-/// Which end of the pair we are.
+/// This node's role in a pair.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum End {
-    /// We serve.
+    /// Sends media.
     Parent,
-    /// We are served.
+    /// Receives media.
     Child,
 }
 
@@ -41,7 +41,7 @@ impl End {
     }
 }
 
-/// Which counters have been seen: each is taken once.
+/// Sliding anti-replay window, as in IPsec (RFC 4303, section 3.4.3).
 #[derive(Default)]
 struct Seen {
     newest: u64,
@@ -53,7 +53,8 @@ impl Seen {
         ((counter % WINDOW / 64) as usize, 1 << (counter % 64))
     }
 
-    /// True: it is new. Only for authenticated counters, which start at 1.
+    /// Marks a counter as seen and returns whether it was new. Call it only for authenticated counters, which start at
+    /// 1.
     fn take(&mut self, counter: u64) -> bool {
         if counter > self.newest {
             for passed in (self.newest + 1..=counter).take(WINDOW as usize) {
@@ -71,7 +72,7 @@ impl Seen {
     }
 }
 
-/// One pair's key in use.
+/// A security association: one pair's key, counters and link statistics.
 pub(crate) struct Association {
     pub(crate) key: u64,
     pub(crate) node: u64,
@@ -80,18 +81,19 @@ pub(crate) struct Association {
     cipher: LessSafeKey,
     counter: u64,
     seen: Seen,
-    /// Round trip, ms, smoothed; 0 until measured.
+    /// Smoothed round-trip time. 0 until measured.
     pub(crate) round_trip: u64,
-    /// Something authentic came.
+    /// Whether an authenticated datagram has arrived.
     pub(crate) confirmed: bool,
-    /// Since something came, ms: counted by looks, so that a process that was held up itself blames nobody.
+    /// Time since the last datagram. It is accumulated in capped ticks, so that a stall of this process is not blamed
+    /// on the peer.
     quiet: u64,
-    /// Datagrams that came.
+    /// Authenticated datagrams received.
     came: u64,
-    /// Whether the way from the parent needs parities, and until when the child's does, ms.
+    /// A child uses `fec_policy` to decide when to request FEC. A parent sends FEC until `fec_until`.
     need: Need,
     protected_until: u64,
-    /// When media last went, or came, by it; and anything went. ms
+    /// When media was last sent or received, and when anything was last sent, in media clock milliseconds.
     media_at: Option<u64>,
     sent_at: u64,
 }
@@ -104,7 +106,7 @@ fn nonce(end: End, counter: u64) -> Nonce {
 }
 
 impl Association {
-    /// None: the secret has the wrong length.
+    /// Returns `None` if the secret has the wrong length.
     pub(crate) fn new(key: u64, secret: &[u8], node: u64, end: End, remote: SocketAddr) -> Option<Association> {
         let cipher = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, secret).ok()?);
         Some(Association {
@@ -126,7 +128,6 @@ impl Association {
         })
     }
 
-    /// Something went by it at `now` ms.
     pub(crate) fn sent(&mut self, frame: &Frame<'_>, now: u64) {
         self.sent_at = now;
         if let Frame::Media { .. } = frame {
@@ -134,22 +135,21 @@ impl Association {
         }
     }
 
-    /// Media came by it.
     pub(crate) fn media_came(&mut self, now: u64) {
         self.media_at = Some(now);
     }
 
-    /// A look after `passed` ms.
+    /// Adds `passed` milliseconds to the idle time.
     pub(crate) fn look(&mut self, passed: u64) {
         self.quiet = self.quiet.saturating_add(passed);
     }
 
-    /// The way to here is so long and bad that the parent is to send parities.
+    /// Whether round trip and loss are high enough to request FEC from the parent.
     pub(crate) fn needs_parity(&mut self) -> bool {
         self.need.look(self.seen.newest, self.came, self.round_trip)
     }
 
-    /// The child needs parities.
+    /// Handles a child's FEC request, which expires unless it is repeated.
     pub(crate) fn protect(&mut self, now: u64) {
         self.protected_until = now + PROTECT_MS;
     }
@@ -158,18 +158,18 @@ impl Association {
         now < self.protected_until
     }
 
-    /// The child is to be told that we live.
+    /// Whether this parent must send a keepalive.
     pub(crate) fn owes_word(&self, now: u64) -> bool {
         let is_used = self.media_at.is_some_and(|at| now < at + USED_MS);
         self.end == End::Parent && is_used && now >= self.sent_at + HERE_MS
     }
 
-    /// The parent has said nothing for `bound` ms, though media is due.
+    /// Whether the parent has sent nothing for `bound` milliseconds although the trunk is active.
     pub(crate) fn is_silent(&self, now: u64, bound: u64) -> bool {
         self.quiet >= bound && self.media_at.is_some_and(|at| now < at + EXPECTED_MS)
     }
 
-    /// Seals a frame into a datagram.
+    /// Encodes and encrypts a frame.
     pub(crate) fn seal(&mut self, frame: &Frame<'_>) -> Option<Vec<u8>> {
         self.counter += 1;
         let mut datagram = Vec::with_capacity(OUTER + 1500);
@@ -186,7 +186,7 @@ impl Association {
         Some(datagram)
     }
 
-    /// Opens a datagram in place; gives the frame's bytes.
+    /// Authenticates and decrypts a datagram in place, and returns the encoded frame. Rejects replays.
     pub(crate) fn open<'a>(&mut self, datagram: &'a mut [u8]) -> Option<&'a [u8]> {
         let (head, body) = datagram.split_at_mut_checked(OUTER)?;
         let head: [u8; OUTER] = (&*head).try_into().ok()?;
@@ -218,13 +218,14 @@ pub(crate) fn key_of(datagram: &[u8]) -> Option<u64> {
     datagram.first_chunk::<8>().map(|bytes| u64::from_be_bytes(*bytes))
 }
 
-/// All pairs of this node.
+/// This node's associations, as parent and as child.
 #[derive(Default)]
 pub(crate) struct Associations {
     by_key: HashMap<u64, Association>,
-    /// (node, the end that we are) to the key in use.
+    /// The current key id by (peer node, whether this node is the parent).
     current: HashMap<(u64, bool), u64>,
-    /// The process that a child's key was made for, and its secret until the child confirmed it.
+    /// By child node: the process instance that its key was issued to, and the secret. Kept until the child confirms
+    /// the key.
     given: HashMap<u64, (u64, Vec<u8>)>,
 }
 
@@ -247,7 +248,8 @@ impl Associations {
         self.by_key.values_mut()
     }
 
-    /// Puts a key to use in place of the pair's old one. A key that is in use already stays as it is.
+    /// Replaces the pair's association. If the key is already installed, only the address changes and the counters are
+    /// kept.
     pub(crate) fn install(&mut self, association: Association) {
         let pair = (association.node, association.end == End::Parent);
         let key = association.key;
@@ -261,7 +263,7 @@ impl Associations {
         self.by_key.insert(key, association);
     }
 
-    /// The key for a child's process: the one in use if the child has it (then no secret is told), or a new one.
+    /// Returns the key id for a child process, and the secret unless the child already has the current key (`known`).
     pub(crate) fn give(
         &mut self,
         node: u64,
@@ -277,7 +279,7 @@ impl Associations {
                 return Some((key, None));
             }
             let key = held.key;
-            // Two asks of one child may cross: both get the same key, as long as it isn't in use.
+            // Concurrent requests from one process get the same key, as long as it is unused.
             if !held.confirmed
                 && let Some((made_for, secret)) = self.given.get(&node)
                 && *made_for == instance
@@ -293,7 +295,7 @@ impl Associations {
     }
 }
 
-/// The largest trunk datagram.
+/// Largest trunk datagram.
 pub(crate) const DATAGRAM_MAX: usize = 2048;
 
 #[cfg(test)]

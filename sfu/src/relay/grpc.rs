@@ -1,7 +1,7 @@
-//! How one node's media plane asks another for a stream: the gRPC service, and the client of it.
+//! The client of the relay control plane, through which a child leases a stream from its parent.
 //!
-//! `RelayControl` is the question "how do I reach a peer's relay service?"; `TonicControl` answers it with one channel
-//! per peer. A node that speaks TLS says how to dial; tests may give another `RelayControl` altogether.
+//! `TonicControl` implements `RelayControl` with one gRPC channel per peer. A node that uses TLS supplies its own
+//! dialer, and tests may substitute the whole trait. The server is in `media::relay_service`.
 
 use crate::{ControlError, Media, MediaError, Peer};
 use async_trait::async_trait;
@@ -14,19 +14,19 @@ use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status};
 
-/// The relay service, ready to be mounted.
+/// The relay gRPC service, ready to mount.
 pub type RelayServer = Generated<RelayService>;
 
-/// Reaches the relay service of a peer.
+/// Calls a peer's relay service.
 #[async_trait]
 pub trait RelayControl: Send + Sync + 'static {
-    /// Takes or renews a lease, and waits for news of the stream.
+    /// Acquires or renews a lease, and long-polls for a change of the stream.
     async fn subscribe(&self, peer: &Peer, request: SubscribeRequest) -> Result<SubscribeReply, ControlError>;
-    /// Gives a lease back.
+    /// Releases a lease.
     async fn unsubscribe(&self, peer: &Peer, request: UnsubscribeRequest) -> Result<(), ControlError>;
 }
 
-/// Serves other nodes' subscriptions out of `Media`.
+/// Serves other nodes' subscriptions from a `Media`.
 pub struct RelayService {
     media: Media,
 }
@@ -35,11 +35,11 @@ pub(crate) fn server(media: Media) -> RelayServer {
     Generated::new(RelayService { media })
 }
 
-/// The node at the other end, by its certificate; in the extensions of a request. None: nobody checks here.
+/// Request extension with the calling node's id, taken from its TLS certificate. Without it, callers are not checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Speaker(pub u64);
 
-/// A node takes leases in its own name only: the stream's key and packets go where they say.
+/// A node may manage only its own leases, because a lease determines where the key and the packets are sent.
 fn allow<T>(request: &Request<T>, node: u64) -> Result<(), Status> {
     match request.extensions().get::<Speaker>() {
         Some(Speaker(speaker)) if *speaker != node => Err(Status::permission_denied(format!(
@@ -73,22 +73,22 @@ impl Relay for RelayService {
     }
 }
 
-/// Makes a channel to a node out of an endpoint with its address.
+/// Creates a channel from a node id and its endpoint.
 type Dial = Box<dyn Fn(u64, &Endpoint) -> Channel + Send + Sync>;
 
-/// `RelayControl` over tonic: one lazily connected channel per peer address.
+/// `RelayControl` over tonic, with one lazily connected channel per peer address.
 pub struct TonicControl {
     dial: Dial,
     channels: Mutex<HashMap<String, Channel>>,
 }
 
 impl TonicControl {
-    /// Without TLS: for loopback only.
+    /// Connects without TLS. For loopback only.
     pub fn plain() -> TonicControl {
         TonicControl::dialling(|_, endpoint| endpoint.connect_lazy())
     }
 
-    /// By this way to make a channel to a node.
+    /// Connects with `dial`, which is given the node id and its endpoint.
     pub fn dialling(dial: impl Fn(u64, &Endpoint) -> Channel + Send + Sync + 'static) -> TonicControl {
         TonicControl {
             dial: Box::new(dial),
@@ -131,7 +131,7 @@ fn refused(peer: &Peer, status: Status) -> ControlError {
 impl RelayControl for TonicControl {
     async fn subscribe(&self, peer: &Peer, request: SubscribeRequest) -> Result<SubscribeReply, ControlError> {
         let mut request = Request::new(request);
-        // The answer may wait for news; past the lease it is lost.
+        // The call is a long poll. A response that arrives after the lease has expired is useless.
         let patience = Duration::from_millis(u64::from(request.get_ref().lease_ms.max(500)));
         request.set_timeout(patience);
         let mut client = self.client(peer)?;

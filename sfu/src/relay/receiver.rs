@@ -1,16 +1,16 @@
-//! What comes in from the nodes above: whose packets are taken, what is missing, and who stands in for a parent that falls
-//! silent.
+//! The child's side of the trunk: tracks each stream's parent, NACKs missing packets, and fails over to the standby.
 //!
 //! ```text
-//!   parent --packets, or "here" each 20 ms--> fed
+//!   parent --media, or a keepalive every 20 ms--> receiving
 //!      |  silent for `trunk_silence`
-//!      '--> spare is asked from the next number of each track on --> fed by it: no keyframe, no word to viewers
+//!      '--> request each track from the standby at its next sequence number --> no keyframe needed, viewers unaffected
 //! ```
 //!
-//! The feeder changes with the new one's first packet, and not before, so a change by choice costs nothing and a parent that was
-//! only slow goes on. The puller is told (`Stage::feeder`) and puts the leases in order behind it.
+//! The parent changes only when the new one's first packet arrives. A planned switch therefore loses nothing, and a
+//! parent that was merely slow continues. The upstream task watches `StreamHub::parent` and updates the leases
+//! afterwards.
 //!
-//! Values in, frames out: `Carrier` holds this under a lock and owns socket and clock.
+//! This module is sans-IO. `RelaySocket` holds it under a lock and owns the socket and the clock.
 
 use crate::metrics;
 use crate::stream::{Live, Stage, Track};
@@ -21,23 +21,23 @@ use std::collections::HashMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
-/// An ask is repeated after a round trip and a half, at least after this, ms.
+/// A stream request is retried after 1.5 round trips, but no sooner than this.
 const REPEAT_MIN: u64 = 20;
-/// Repeats of an ask; then the puller looks for another parent.
+/// Retries of a stream request before the upstream task has to find another parent.
 const REPEATS_MAX: u32 = 8;
-/// Trunk numbers begin in the second cycle, so that nothing before the first underflows.
+/// Extended sequence numbers start in the second cycle, so that packets preceding the first cannot underflow.
 const CYCLE: u64 = 1 << 32;
 
-/// A trunk as it looks from here.
+/// The state of the trunk to one parent.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Hearing {
-    /// ms; 0: not measured yet.
+    /// 0 until measured.
     pub(crate) round_trip: u64,
-    /// Nothing comes where something should.
+    /// Whether expected traffic has stopped.
     pub(crate) is_silent: bool,
 }
 
-/// A frame to a node above.
+/// A frame and the parent node to send it to.
 pub(crate) type Ask = (u64, Frame<'static>);
 
 struct Asked {
@@ -52,20 +52,20 @@ struct IncomingTrack {
     gaps: Gaps,
 }
 
-/// A stream that comes in by trunks.
+/// The receive state of one relayed stream.
 struct Incoming {
     stage: Weak<Stage>,
     live: Weak<Live>,
-    /// Whose packets we take.
+    /// The node that is currently sending the stream.
     feeder: Option<u64>,
-    /// Who was asked for them and hasn't sent any yet.
+    /// A stream request that has not been answered with packets yet.
     asked: Option<Asked>,
-    /// Who is to be asked when the feeder falls silent.
+    /// The node to fail over to.
     spare: Option<u64>,
     tracks: HashMap<u8, IncomingTrack>,
 }
 
-/// Where a track begins, as its parent says it.
+/// A parent's announcement of where a track starts (`Frame::Begin`).
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Begins {
     pub(crate) track: u8,
@@ -74,16 +74,16 @@ pub(crate) struct Begins {
     pub(crate) age: u32,
 }
 
-/// Where a packet belongs.
+/// The destination of a received packet.
 pub(crate) struct Arrival {
     pub(crate) stage: Arc<Stage>,
     pub(crate) live: Arc<Live>,
     pub(crate) track: Arc<Track>,
-    /// Its whole number.
+    /// Extended sequence number.
     pub(crate) sequence: u64,
 }
 
-/// All streams that come in by trunks, by number.
+/// All streams that this node receives over trunks, by stream number.
 pub(crate) struct Intake {
     streams: HashMap<u64, Incoming>,
     asks: u32,
@@ -112,12 +112,13 @@ impl Incoming {
         }
     }
 
-    /// Something of the stream came from `node`. `begins`: what it was asked for.
+    /// Notes traffic from `node`, which may make it the parent. `is_start` marks a `Frame::Begin`.
     fn fed_by(&mut self, node: u64, begins: bool) {
         match &self.asked {
-            // A feeder that is asked for more goes on with the rest meanwhile.
+            // The current parent keeps sending its old tracks, so only a `Frame::Begin` shows that it received a new
+            // request.
             Some(asked) if asked.node == node && (begins || self.feeder != Some(node)) => self.asked = None,
-            // It was only slow.
+            // The parent was only slow.
             None if self.feeder.is_none() => {}
             _ => return,
         }
@@ -133,7 +134,7 @@ impl Incoming {
         }
     }
 
-    /// Repeats an ask that wasn't answered, and leaves a parent that fell silent.
+    /// Retries an unanswered stream request, or fails over from a silent parent.
     fn look(&mut self, stream: u64, asks: &mut u32, now: u64, hear: &impl Fn(u64) -> Hearing) -> Option<Ask> {
         if let Some(asked) = &mut self.asked {
             let patience = (hear(asked.node).round_trip * 3 / 2).max(REPEAT_MIN);
@@ -158,12 +159,12 @@ impl Incoming {
         Some(self.ask(stream, spare, *asks, now))
     }
 
-    /// Asks again for what is missing.
+    /// Queues the NACKs that are due.
     fn nack(&mut self, stream: u64, now: u64, hear: &impl Fn(u64) -> Hearing, out: &mut Vec<Ask>) {
         let (Some(live), Some(stage), Some(node)) = (self.live.upgrade(), self.stage.upgrade(), self.source()) else {
             return;
         };
-        // A layer that isn't wanted any more is no hole; if it is again, it starts anew.
+        // Stop NACKing a layer that is no longer wanted. It starts afresh if it is wanted again.
         let wanted = stage.news.borrow().tracks;
         self.tracks.retain(|track, _| wanted.has(*track));
         let round_trip = hear(node).round_trip;
@@ -192,14 +193,14 @@ impl Incoming {
         }
     }
 
-    /// Who is to be asked for what is missing.
+    /// The node to send NACKs and keyframe requests to.
     fn source(&self) -> Option<u64> {
         self.asked.as_ref().map(|asked| asked.node).or(self.feeder)
     }
 }
 
 impl Intake {
-    /// `asks`: from which number on this process counts; another one's leases may still stand.
+    /// `request_id` should be random, because parents may still hold leases of this node's previous process.
     pub(crate) fn new(asks: u32) -> Intake {
         Intake {
             streams: HashMap::new(),
@@ -211,8 +212,9 @@ impl Intake {
         self.streams.is_empty()
     }
 
-    /// A stream is to come from `parent`, which `is_feeding` it to us already, by its own word; `has_more`: tracks that it hasn't
-    /// been asked for yet. Gives what to ask.
+    /// Selects `parent` for a stream and returns the request to send, if one is needed. `is_feeding` is whether the
+    /// parent reports that it is already sending. `has_more` is whether there are tracks that it has not been asked
+    /// for.
     pub(crate) fn expect(
         &mut self,
         (stage, live): (&Arc<Stage>, &Arc<Live>),
@@ -244,19 +246,19 @@ impl Intake {
         Some(incoming.ask(live.number, parent, self.asks, now))
     }
 
-    /// Who stands in for a stream's feeder.
+    /// Sets the node that a stream fails over to.
     pub(crate) fn stand_by(&mut self, stream: u64, spare: Option<u64>) {
         if let Some(incoming) = self.streams.get_mut(&stream) {
             incoming.spare = spare;
         }
     }
 
-    /// Whom to ask for a keyframe of a stream.
+    /// The node to send a stream's keyframe requests to.
     pub(crate) fn source(&self, stream: u64) -> Option<u64> {
         self.streams.get(&stream)?.source()
     }
 
-    /// A track that `node` feeds us. None: it isn't ours to have from that node.
+    /// Looks up a track, provided that `node` is its stream's current parent.
     pub(crate) fn fed(&self, node: u64, stream: u64, track: u8) -> Option<Arc<Track>> {
         let incoming = self.streams.get(&stream)?;
         (incoming.feeder == Some(node))
@@ -264,7 +266,7 @@ impl Intake {
             .and_then(|live| live.track(track))
     }
 
-    /// A parent says where a track begins.
+    /// Handles a parent's `Frame::Begin`.
     pub(crate) fn begins(&mut self, node: u64, stream: u64, word: Begins, now: u64) {
         let Some(incoming) = self.streams.get_mut(&stream) else {
             return;
@@ -284,7 +286,7 @@ impl Intake {
         track.group_comes((first <= newest).then_some((newest, since)));
     }
 
-    /// A packet came. None: nobody here waits for it.
+    /// Registers a received packet. Returns `None` for an unknown stream or track.
     pub(crate) fn media(&mut self, node: u64, (stream, number): (u64, u8), sequence: u32, now: u64) -> Option<Arrival> {
         let incoming = self.streams.get_mut(&stream)?;
         let (Some(stage), Some(live)) = (incoming.stage.upgrade(), incoming.live.upgrade()) else {
@@ -308,7 +310,7 @@ impl Intake {
         })
     }
 
-    /// What is to be asked now, and of whom.
+    /// Returns the stream requests and NACKs that are due.
     pub(crate) fn tick(&mut self, now: u64, hear: impl Fn(u64) -> Hearing) -> Vec<Ask> {
         let mut out = Vec::new();
         self.streams.retain(|_, incoming| incoming.live.strong_count() > 0);
@@ -326,7 +328,7 @@ mod tests {
     use super::*;
     use crate::testing::fixtures::stage;
 
-    /// A relay that takes the stream 1 from node 7, and may take it from node 8.
+    /// A relay that receives stream 1 from node 7, with node 8 as its standby.
     struct Relay {
         intake: Intake,
         stage: Arc<Stage>,
@@ -360,7 +362,7 @@ mod tests {
             *self.stage.feeder.borrow()
         }
 
-        /// What is asked at a moment, while these nodes are silent.
+        /// The frames due at `now` while the `silent` nodes send nothing.
         fn tick(&mut self, now: u64, silent: &[u64]) -> Vec<Ask> {
             self.intake.tick(now, |node| Hearing {
                 round_trip: 10,

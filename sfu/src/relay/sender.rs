@@ -1,13 +1,14 @@
-//! What a node sends to the nodes below it: a beginning from the ring, live packets, and what they missed.
+//! The parent's side of the trunk: catches children up from the ring buffer, and serves their NACKs and keyframe
+//! requests.
 //!
 //! ```text
-//!   child: want --> its cursors go through the rings, some packets at a time --> caught up: live packets go to it, too
-//!                      '-- a track that it has: from its next number on        (it came over from another parent)
-//!                      '-- a track that it hasn't: from the newest keyframe on (its first viewers see a picture at once)
+//!   Frame::Want --> paced catch-up through each track's ring --> caught up: the child receives live packets
+//!                     '-- a track that the child has: from its next sequence number   (it is changing parents)
+//!                     '-- a new track: from the latest keyframe                       (its first viewers start at once)
 //! ```
 //!
-//! Packets are told apart by the origin's numbers, the same at every node. So a child may ask any node that has the stream,
-//! and what it gets twice it knows.
+//! Packets keep the origin's sequence numbers on every node. A child can therefore resume from any node that has the
+//! stream, and can detect duplicates.
 
 use crate::metrics::{self, Way};
 use crate::relay::crypto::End;
@@ -19,17 +20,17 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
-/// Packets of a track that a child that catches up gets at each tick: 3,200 a second, some 30 Mbit/s.
+/// Packets per track and tick during catch-up: 3,200 a second, or about 30 Mbit/s.
 const PACE: usize = 16;
 
-/// Where a child is in a track's ring.
+/// A child's position in a track's ring.
 struct Cursor {
     track: u8,
-    /// None: the track's beginning isn't here yet.
+    /// `None` until this node has a start point for the track.
     next: Option<u64>,
 }
 
-/// A child that catches up.
+/// A child that is catching up with a stream.
 struct Runner {
     node: u64,
     stream: u64,
@@ -38,7 +39,7 @@ struct Runner {
     cursors: Vec<Cursor>,
 }
 
-/// Streams that are up here, and who catches up with them.
+/// The streams that this node can serve, and the catch-ups in progress.
 #[derive(Default)]
 pub(crate) struct Feeding {
     streams: Mutex<HashMap<u64, (Weak<Stage>, Weak<Live>)>>,
@@ -52,14 +53,14 @@ impl Feeding {
 }
 
 impl Carrier {
-    /// A stream is up here: nodes below may ask for it.
+    /// Makes a live stream available to child relays.
     pub(crate) fn register(&self, stage: &Arc<Stage>, live: &Arc<Live>) {
         let mut streams = self.feeding.streams.lock();
         streams.retain(|_, (_, live)| live.strong_count() > 0);
         streams.insert(live.number, (Arc::downgrade(stage), Arc::downgrade(live)));
     }
 
-    /// A stream that this node may ask for.
+    /// Looks up a stream, provided that `node` holds a lease on it.
     fn served(&self, node: u64, stream: u64) -> Option<(Arc<Stage>, Arc<Live>)> {
         let (stage, live) = self.feeding.streams.lock().get(&stream).cloned()?;
         let (stage, live) = (stage.upgrade()?, live.upgrade()?);
@@ -67,7 +68,7 @@ impl Carrier {
         is_leased.then_some((stage, live))
     }
 
-    /// A child asks for a stream's packets; `next`: of the tracks that it has.
+    /// Handles a child's `Frame::Want`. `next` holds the next sequence number of each track that the child already has.
     pub(crate) fn wanted(&self, node: u64, stream: u64, ask: u32, next: &[(u8, u32)]) {
         let Some((stage, live)) = self.served(node, stream) else {
             return;
@@ -105,7 +106,8 @@ impl Carrier {
         self.run_on();
     }
 
-    /// Tells a child where a track begins: first number, newest, and the first one's age in ms.
+    /// Tells a child where a track starts: the first and newest sequence numbers, and the first packet's age in
+    /// milliseconds.
     fn begin(&self, node: u64, stream: u64, track: u8, (first, newest, age): (u64, u64, u64)) {
         let frame = Frame::Begin {
             stream,
@@ -117,13 +119,13 @@ impl Carrier {
         self.send(node, End::Parent, &frame);
     }
 
-    /// Each child that catches up gets its next packets.
+    /// Sends the next burst of every catch-up.
     pub(crate) fn run_on(&self) {
         let mut runners = self.feeding.runners.lock();
         runners.retain_mut(|runner| !self.advance(runner));
     }
 
-    /// True: it has caught up, or is gone.
+    /// Sends one burst. Returns true if the child has caught up, or its stream or lease has ended.
     fn advance(&self, runner: &mut Runner) -> bool {
         let (Some(stage), Some(live)) = (runner.stage.upgrade(), runner.live.upgrade()) else {
             return true;
@@ -137,7 +139,8 @@ impl Carrier {
                 self.find_beginning(runner.node, (&*stage, &*live), &track, cursor);
                 is_behind |= match cursor.next {
                     Some(_) => self.send_some(runner.node, &live, &track, cursor, PACE) == PACE,
-                    // Sound needs no beginning, and a layer may not be sent at all: once it is, its packets go down like all others.
+                    // Audio needs no start point, and a simulcast layer may be inactive. Both are simply forwarded live
+                    // once they arrive.
                     None => track.codec.is_video() && track.layer.is_empty(),
                 };
             }
@@ -146,7 +149,7 @@ impl Carrier {
             return false;
         }
         stage.demand(|demand| demand.feed(runner.node));
-        // What came in before that took effect.
+        // Send the packets that arrived before live forwarding took effect.
         for cursor in &mut runner.cursors {
             if let Some(track) = live.track(cursor.track) {
                 self.send_some(runner.node, &live, &track, cursor, usize::MAX);
@@ -166,12 +169,12 @@ impl Carrier {
         cursor.next = Some(first);
         self.begin(node, live.number, track.number, (first, newest, beginning.age));
         if first > newest {
-            // Nothing to start a picture with.
+            // No recent GOP is cached.
             stage.ask_keyframe(live, track);
         }
     }
 
-    /// Sends a child up to `most` packets from the ring; gives how many.
+    /// Sends a child up to `limit` cached packets and returns the count.
     fn send_some(&self, node: u64, live: &Live, track: &Track, cursor: &mut Cursor, most: usize) -> usize {
         let Some(next) = cursor.next else { return 0 };
         let mut packets: Vec<(u64, Arc<Stored>)> = Vec::new();
@@ -191,7 +194,7 @@ impl Carrier {
         packets.len()
     }
 
-    /// A child needs a keyframe.
+    /// Handles a child's keyframe request.
     pub(crate) fn keyframe_wanted(&self, node: u64, stream: u64, track: u8) {
         if let Some((stage, live)) = self.served(node, stream)
             && let Some(track) = live.track(track)
@@ -200,7 +203,7 @@ impl Carrier {
         }
     }
 
-    /// A child missed packets.
+    /// Handles a child's NACK.
     pub(crate) fn retransmit(&self, node: u64, stream: u64, track: u8, sequences: &[u32]) {
         let Some((_, live)) = self.served(node, stream) else {
             return;
@@ -221,7 +224,7 @@ impl Carrier {
     }
 }
 
-/// Where a child goes on that has a track up to a number. None: the ring doesn't reach back so far, it starts anew.
+/// Extends a child's next sequence number. Returns `None` if it has left the ring, so that the child must start afresh.
 fn resume(track: &Track, next: u32) -> Option<u64> {
     track.read(|state| {
         let newest = state.ring.newest()?;

@@ -1,13 +1,14 @@
-//! The carrier: the trunk's socket, and what comes and goes by it.
+//! `RelaySocket`: the trunk's UDP socket. It encrypts outgoing frames, dispatches incoming ones, and runs the relay
+//! timers.
 //!
 //! ```text
-//!   stage.push --> media() --seal--> socket ~~~~> socket --open--> receive() --> the child's stage.push
-//!                                      ^                               |
-//!                                      '----- nack, keyframe, ping ----'
+//!   hub.push --> forward() --encrypt--> socket ~~~~> socket --decrypt--> receive() --> the child's hub.push
+//!                                          ^                                |
+//!                                          '----- NACK, keyframe, ping -----'
 //! ```
 //!
-//! A packet is sealed and sent by whoever brought it (the publisher's task, or this one for a relay of a relay): there
-//! is no queue between, and a full socket drops, which the child sees as a gap and asks again.
+//! A packet is sent by the task that received it: the publisher's task at the origin, or this socket's task on a relay.
+//! There is no send queue. A full socket drops the packet, and the child NACKs it.
 
 use crate::metrics::{self, Way};
 use crate::net::udp::Socket;
@@ -28,34 +29,32 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
-/// How often gaps and parents are looked at while streams come or go.
+/// Timer interval while any stream is being relayed.
 const TICK: Duration = Duration::from_millis(5);
-/// What one look counts for at most: beyond it the process was held up, not the parent.
+/// Maximum idle time charged per tick. A longer gap means that this process stalled, not the parent.
 const LOOK_MAX_MS: u64 = 10;
-/// Between two pings of a pair.
+/// Interval between a child's pings to each parent.
 const PING_MS: u64 = 500;
 
-/// The trunk's half of the packet path.
+/// This node's endpoint of all its trunks.
 pub(crate) struct Carrier {
     socket: Socket,
     pub(crate) clock: Clock,
     associations: Mutex<Associations>,
-    /// What goes to nodes below.
     pub(crate) feeding: Feeding,
-    /// What comes from nodes above.
     intake: Mutex<Intake>,
     clocks: Clocks,
-    /// A parent that says nothing for so long is left, ms.
+    /// Silence after which a parent is considered failed.
     silence: u64,
-    /// Until when trunks are looked after, though nothing comes in.
+    /// The timer runs until this time, so that keepalives continue after the last media packet.
     used_until: AtomicU64,
-    /// Until when some child needs parities.
+    /// Some child needs FEC until this time.
     protected_until: AtomicU64,
-    /// There is something to look after.
+    /// Restarts the timer when the socket is idle.
     woken: tokio::sync::Notify,
 }
 
-/// Asks the parent for keyframes.
+/// Sends a relayed stream's keyframe requests to its parent.
 pub(crate) struct TrunkSource {
     pub(crate) carrier: Weak<Carrier>,
     pub(crate) stream: u64,
@@ -130,7 +129,8 @@ impl Carrier {
         }
     }
 
-    /// After the last packet of a group goes their parity, to the nodes that need it.
+    /// Adds a packet to the track's FEC group. When the group is complete, sends its repair packet to the children that
+    /// requested FEC.
     fn protect(&self, nodes: &[u64], live: &Live, number: u8, (sequence, stored): (u64, &Stored)) {
         let Some(track) = live.track(number) else { return };
         let mut parity = track.parity.lock();
@@ -155,7 +155,7 @@ impl Carrier {
         }
     }
 
-    /// A parity came: where one of its packets is missing, that one is here with it.
+    /// Handles an FEC repair packet, which recovers its group's missing packet if exactly one is missing.
     fn mend(&self, node: u64, (stream, number): (u64, u8), (first, count): (u32, u8), (length, sum): (u16, &[u8])) {
         let Some(track) = self.intake.lock().fed(node, stream, number) else {
             return;
@@ -172,7 +172,7 @@ impl Carrier {
         }
     }
 
-    /// A packet is here, whichever way it came.
+    /// Passes a received or recovered packet to its hub.
     fn media_in(&self, node: u64, track: (u64, u8), sequence: u32, rtp: Bytes) {
         let arrival = self.intake.lock().media(node, track, sequence, self.clock.ms());
         if let Some(to) = arrival {
@@ -181,7 +181,7 @@ impl Carrier {
         }
     }
 
-    /// Has the trunks looked after for a while.
+    /// Keeps the timer running for another `ACTIVE_MS`.
     fn look_after(&self) {
         let now = self.clock.ms();
         if self.used_until.swap(now + USED_MS, Ordering::Relaxed) <= now {
@@ -189,7 +189,7 @@ impl Carrier {
         }
     }
 
-    /// Tells the nodes below when a track was captured, from time to time.
+    /// Sends a track's capture time mapping to the children, if an update is due.
     fn tell_capture(&self, nodes: &[u64], live: &Live, number: u8) {
         let due = live.track(number).and_then(|track| track.capture.due(self.clock.ms()));
         let Some((line, legs)) = due else { return };
@@ -204,7 +204,8 @@ impl Carrier {
         }
     }
 
-    /// A parent told when a track was captured. A former parent's word would mix two ways.
+    /// Applies a capture time mapping from the current parent. One from a former parent would mix the delays of two
+    /// paths.
     fn capture_in(&self, node: u64, (stream, track): (u64, u8), line: Line, legs: &[u32]) {
         let track = self.intake.lock().fed(node, stream, track);
         if let (Some(line), Some(track)) = (self.clocks.ours(node, line), track) {
@@ -212,7 +213,7 @@ impl Carrier {
         }
     }
 
-    /// A key for a child (see `Associations::give`).
+    /// Issues a key to a child (see `Associations::issue_key`).
     pub(crate) fn give(
         &self,
         node: u64,
@@ -223,7 +224,7 @@ impl Carrier {
         self.associations.lock().give(node, instance, known, remote)
     }
 
-    /// A parent's key for us.
+    /// Installs a key received from a parent. Returns false if the secret has the wrong length.
     pub(crate) fn install(&self, node: u64, key: u64, secret: &[u8], remote: SocketAddr) -> bool {
         match Association::new(key, secret, node, End::Child, remote) {
             Some(association) => {
@@ -234,7 +235,7 @@ impl Carrier {
         }
     }
 
-    /// The key that we have from a parent; 0: none.
+    /// Id of the key shared with a parent, or 0 if there is none.
     pub(crate) fn known_key(&self, node: u64) -> u64 {
         self.associations
             .lock()
@@ -242,7 +243,7 @@ impl Carrier {
             .map_or(0, |association| association.key)
     }
 
-    /// A stream comes from `parent` from now on (see `Intake::expect`).
+    /// Requests a stream from `parent` if necessary (see `RelayReceiver::request_stream`).
     pub(crate) fn expect(&self, from: (&Arc<Stage>, &Arc<Live>), parent: u64, is_feeding: bool, has_more: bool) {
         let now = self.clock.ms();
         let ask = self.intake.lock().expect(from, parent, (is_feeding, has_more), now);
@@ -252,17 +253,17 @@ impl Carrier {
         self.woken.notify_one();
     }
 
-    /// Whom we ask for what we need of a stream.
+    /// The node that a stream's NACKs and keyframe requests go to.
     pub(crate) fn source(&self, stream: u64) -> Option<u64> {
         self.intake.lock().source(stream)
     }
 
-    /// Who stands in for the parent of a stream.
+    /// Sets the node that a stream fails over to.
     pub(crate) fn stand_by(&self, stream: u64, spare: Option<u64>) {
         self.intake.lock().stand_by(stream, spare);
     }
 
-    /// Runs the socket until it is told to stop.
+    /// Receives datagrams and runs the timer until `stop` is cancelled.
     pub(crate) async fn run(self: Arc<Carrier>, stop: CancellationToken) {
         let mut buffer = BytesMut::zeroed(DATAGRAM_MAX);
         let mut tick = tokio::time::interval(TICK);
@@ -390,7 +391,7 @@ impl Carrier {
         }
     }
 
-    /// Looks after parents and children, asks for what is missing, and measures round trips.
+    /// Periodic work: catch-ups, keepalives, pings, clock and FEC requests, failover and NACKs.
     fn tick(&self, looked: &mut u64, pinged: &mut u64) {
         let now = self.clock.ms();
         let passed = now.saturating_sub(std::mem::replace(looked, now)).min(LOOK_MAX_MS);

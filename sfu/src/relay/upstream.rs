@@ -1,17 +1,18 @@
-//! The puller: one task per stage that fetches the stream from the right parent while somebody here wants it.
+//! One task per hub that keeps it subscribed to the best parent for as long as the stream is wanted on this node.
 //!
 //! ```text
-//!   wanted, no publisher here, origin known --> parents by rank, those that failed lately last
-//!        |                                        |-- first:  Subscribe, held open until there is news --> its stream, its packets
-//!        |                                        '-- second: Subscribe, so that it has the stream at hand when the first fails
-//!        '-- no longer --> Unsubscribe
+//!   wanted, no local publisher, origin known --> candidates by rank, recently failed ones last
+//!        |                                        |-- first:  Subscribe (long poll) --> stream description, then packets
+//!        |                                        '-- second: Subscribe as the standby, so that it has the stream ready
+//!        '-- no longer wanted --> Unsubscribe
 //! ```
 //!
-//! Each Subscribe renews the lease, so a relay that dies takes its leases with it. While no parent answers, the stage keeps
-//! what it has: its viewers stay connected and go on when a parent is found.
+//! Each `Subscribe` renews the lease, so a crashed relay's leases expire. While no parent responds, the hub keeps its
+//! stream and its viewers stay connected.
 //!
-//! A parent is left only for one whose packets come. When it falls silent that is `intake`'s doing, within milliseconds; this task
-//! hears of it (`Stage::feeder`) and tidies up. When a better one is back, it is asked here, and the old one keeps on until then.
+//! Switching is make-before-break. When a better parent returns, this task requests the stream from it and keeps the
+//! old one until packets arrive. Failover from a silent parent happens within milliseconds in `receiver`; this task
+//! sees it in `StreamHub::parent` and updates the leases.
 
 use crate::config::{Options, Peer};
 use crate::relay::grpc::RelayControl;
@@ -31,29 +32,29 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Waits between rounds in which no parent answered.
+/// Backoff between rounds in which every candidate failed.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
-/// What all pullers of a node share.
+/// State shared by all upstream tasks of a node.
 pub(crate) struct Pulling {
     pub(crate) options: Arc<Options>,
     pub(crate) carrier: Arc<Carrier>,
     pub(crate) control: Arc<dyn RelayControl>,
     pub(crate) peers: watch::Receiver<Vec<Peer>>,
     pub(crate) trunk: SocketAddr,
-    /// Drawn when the process started.
+    /// Random id of this process, by which parents detect a restart.
     pub(crate) instance: u64,
-    /// One first contact per parent at a time, so that two stages don't get two keys.
+    /// Serializes the first contact with each parent, so that two hubs do not obtain different keys.
     pub(crate) contacts: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<()>>>>,
 }
 
-/// Where the stream is to be fetched; None: it isn't.
+/// The origin node, if this node should currently be relaying the stream.
 fn wanted_from(news: &News, me: u64) -> Option<u64> {
     news.origin.filter(|origin| news.wanted && !news.local && *origin != me)
 }
 
-/// Whom to ask, the best first.
+/// Candidate parents, best first.
 fn candidates(auction: &str, me: u64, region: &str, origin: u64, peers: &[Peer]) -> Vec<u64> {
     let others = peers.iter().filter(|peer| peer.node != me);
     let mut members: Vec<Member<'_>> = others
@@ -72,7 +73,7 @@ fn candidates(auction: &str, me: u64, region: &str, origin: u64, peers: &[Peer])
     parents(me, origin, &members)
 }
 
-/// Runs until the stage stops.
+/// Runs until the hub is stopped, then releases its leases.
 pub(crate) async fn run(pulling: Arc<Pulling>, stage: Arc<Stage>) {
     let mut puller = Puller {
         pulling,
@@ -93,24 +94,24 @@ pub(crate) async fn run(pulling: Arc<Pulling>, stage: Arc<Stage>) {
     puller.give_back().await;
 }
 
-/// A stream as a parent told of it: its id and how many tracks it has.
+/// Id and track count of the stream that a parent reported, if it has one.
 type Said = Option<(String, u32)>;
 
 struct Puller {
     pulling: Arc<Pulling>,
     stage: Arc<Stage>,
-    /// Where we may hold a lease.
+    /// Nodes at which this hub may hold a lease.
     leases: Mutex<HashMap<u64, Peer>>,
-    /// Whose packets we took at the last look.
+    /// The value of `StreamHub::parent` in the previous iteration.
     feeder: Option<u64>,
-    /// Whose we want.
+    /// The best candidate.
     wished: Option<u64>,
-    /// What the wished one said last; None: it hasn't answered yet.
+    /// The preferred parent's last response. `None` until it has responded.
     said: Option<(u64, Said)>,
-    /// Since when the wished one should feed us and doesn't, ms.
+    /// Since when the preferred parent has been responding without sending packets, in media clock milliseconds.
     hungry: Option<u64>,
     doubts: Doubts,
-    /// In a row.
+    /// Consecutive failed attempts.
     failures: usize,
 }
 
@@ -135,7 +136,7 @@ impl Puller {
             let fed_by = *feeders.borrow_and_update();
             self.follow(fed_by).await;
             let order = self.order(origin, &peers.borrow_and_update());
-            // Whatever becomes different about whom to ask ends the wait for an answer.
+            // Any change that affects the choice of parent or tracks interrupts the long poll.
             let mut watched = news.clone();
             let elsewhere = async {
                 let differs = |news: &News| wanted_from(news, me) != Some(origin) || news.tracks != tracks;
@@ -157,7 +158,7 @@ impl Puller {
                 changed.await;
                 continue;
             };
-            // Who feeds us is kept until the first does.
+            // Keep the current parent's lease until the preferred one delivers.
             let is_kept = |peer: &&Peer| fed_by.is_none_or(|node| node == first.node || node == peer.node);
             let second = order[1..].iter().find(is_kept);
             if self.wished.replace(first.node) != Some(first.node) {
@@ -171,7 +172,7 @@ impl Puller {
         }
     }
 
-    /// Peers in the order in which they are to be asked.
+    /// The peers to try, in order.
     fn order(&self, origin: u64, peers: &[Peer]) -> Vec<Peer> {
         let options = &self.pulling.options;
         let mut nodes = candidates(&self.stage.auction, options.node, &options.region, origin, peers);
@@ -180,7 +181,8 @@ impl Puller {
         nodes.into_iter().filter_map(peer).collect()
     }
 
-    /// Puts the leases in order after packets began to come from elsewhere, or from nowhere.
+    /// After the parent has changed or gone silent, penalizes the old one if it failed and releases its lease if it was
+    /// replaced.
     async fn follow(&mut self, feeder: Option<u64>) {
         let before = std::mem::replace(&mut self.feeder, feeder);
         let Some(before) = before.filter(|_| before != feeder) else {
@@ -196,13 +198,14 @@ impl Puller {
             if is_by_choice {
                 release.await;
             } else {
-                // It is probably dead: nobody waits for its answer.
+                // The old parent is probably down, so do not wait for its response.
                 tokio::spawn(release);
             }
         }
     }
 
-    /// One lease's worth of asking: the first for the stream, the second to stand by.
+    /// One round of subscriptions: to `first` as the parent and to `second` as the standby. Returns the parent's
+    /// response.
     async fn ask(&self, first: &Peer, second: Option<&Peer>, origin: u64) -> Option<SubscribeReply> {
         let parent = self.subscribe(first, origin, true);
         let spare = async {
@@ -221,7 +224,7 @@ impl Puller {
         }
     }
 
-    /// Has the second choice keep the stream at hand.
+    /// Keeps a lease on the standby, so that it has the stream ready.
     async fn keep_ready(&self, peer: &Peer, origin: u64) {
         let Some(reply) = self.subscribe(peer, origin, false).await else {
             return;
@@ -232,7 +235,7 @@ impl Puller {
             return;
         }
         if reply.feeding {
-            // It has fed us before, and doesn't know that it needn't any more.
+            // A former parent is still sending. Releasing the lease stops it.
             self.release(peer.node).await;
             return;
         }
@@ -248,7 +251,7 @@ impl Puller {
         }
     }
 
-    /// Takes or renews a lease, and the key that comes with it. None: this node doesn't serve us.
+    /// Acquires or renews a lease and installs its key. Returns `None` on failure.
     async fn subscribe(&self, peer: &Peer, origin: u64, is_parent: bool) -> Option<SubscribeReply> {
         self.leases.lock().insert(peer.node, peer.clone());
         let carrier = &self.pulling.carrier;
@@ -256,7 +259,7 @@ impl Puller {
             let mut contacts = self.pulling.contacts.lock();
             contacts.entry(peer.node).or_default().clone()
         };
-        // The first contact must not wait for news while it holds the others back.
+        // The first contact holds this lock, so it does not long-poll.
         let guard = if carrier.known_key(peer.node) == 0 {
             Some(contact.lock().await)
         } else {
@@ -299,7 +302,7 @@ impl Puller {
         is_keyed.then_some(reply)
     }
 
-    /// Takes what the first choice has, or goes on to the next.
+    /// Applies the preferred parent's response, or penalizes that parent so that the next candidate is tried.
     async fn judge(&mut self, peer: &Peer, answer: Option<SubscribeReply>, choices: usize) {
         let said = answer.as_ref().map(|reply| {
             let stream = reply.stream.as_ref();
@@ -315,12 +318,13 @@ impl Puller {
         let round = self.failures / choices;
         if self.failures.is_multiple_of(choices) {
             let wait = BACKOFF_MIN.saturating_mul(1 << round.min(4)).min(BACKOFF_MAX);
-            // Spread, so that all stages of a node don't ask a parent that comes back at once.
+            // Jitter keeps this node's hubs from retrying a recovering parent all at once.
             tokio::time::sleep(wait.mul_f64(0.5 + rand::random::<f64>() / 2.0)).await;
         }
     }
 
-    /// A parent answers, and its packets don't come: something between lets no UDP through.
+    /// Whether the parent has responded over gRPC for a while without its packets arriving, which suggests that UDP is
+    /// blocked.
     fn starves(&mut self, peer: &Peer) -> bool {
         let is_fed = *self.stage.feeder.borrow() == Some(peer.node) || self.stage.live.load().is_none();
         if is_fed {
@@ -337,14 +341,14 @@ impl Puller {
         starves
     }
 
-    /// Brings the stage in line with what the parent has. False: it is behind the auction.
+    /// Updates the hub to match the parent's stream. Returns false if that stream is fenced off as stale.
     fn adopt(&self, peer: &Peer, reply: SubscribeReply) -> bool {
         let held = self.stage.live.load_full();
         if held.as_ref().is_some_and(|live| live.origin) {
             return true;
         }
         let Some(stream) = reply.stream else {
-            // While another feeds us, one that hasn't got the stream yet has no say.
+            // A candidate that does not have the stream yet must not end it while another parent is sending it.
             let has_say = self.stage.feeder.borrow().is_none_or(|feeder| feeder == peer.node);
             if held.is_some() && has_say {
                 self.stage.set_live(None);
@@ -406,7 +410,7 @@ impl Puller {
         }
     }
 
-    /// Nobody wants the stream here any more, or it comes in here.
+    /// Releases all leases and clears the relayed stream, when it is no longer wanted or is now published locally.
     async fn give_back(&mut self) {
         let nodes: Vec<u64> = self.leases.lock().keys().copied().collect();
         join_all(nodes.into_iter().map(|node| self.release(node))).await;
@@ -419,14 +423,14 @@ impl Puller {
         self.failures = 0;
     }
 
-    /// Gives a lease back.
+    /// Releases the lease at `node`.
     fn release(&self, node: u64) -> impl Future<Output = ()> + Send + use<> {
         let peer = self.leases.lock().remove(&node);
         let (pulling, auction) = (self.pulling.clone(), self.stage.auction.clone());
         async move {
             let Some(peer) = peer else { return };
             let node = pulling.options.node;
-            // If it doesn't hear us, the lease ends by itself.
+            // If the call fails, the lease expires.
             let _ = pulling
                 .control
                 .unsubscribe(&peer, UnsubscribeRequest { auction, node })
@@ -473,11 +477,11 @@ mod tests {
         };
         let peers = |is_up| [peer(1, "east", is_up), peer(3, "west", is_up), peer(2, "west", false)];
         let ask = |me, origin, is_up| candidates("lamp", me, "west", origin, &peers(is_up));
-        // In this auction's order 3 is before 2.
+        // Node 3 ranks before node 2 for this auction.
         assert_eq!(ask(2, 1, true), [3, 1]);
         assert_eq!(ask(2, 1, false), [1], "the origin is asked, come what may");
         assert!(ask(2, 9, true).is_empty());
-        // A node that isn't in its own list yet.
+        // This node is not in its own peer list yet.
         assert_eq!(candidates("lamp", 2, "west", 1, &peers(true)[..1]), [1]);
     }
 }

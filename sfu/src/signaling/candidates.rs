@@ -1,18 +1,17 @@
-//! Where viewers are told to come: our ICE candidates (RFC 8839, RFC 6544).
+//! The local ICE candidates advertised to viewers (RFC 8839, RFC 6544).
 //!
-//! UDP comes first by its priority. A viewer whose network lets no UDP through finds out by its own checks, and takes TCP:
-//! there we are passive, it connects.
+//! UDP has the higher priority. A viewer whose network blocks UDP falls back to the passive TCP candidates.
 
 use std::fmt::Write as _;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-/// Type preference of a host's address (RFC 8445, section 5.1.2.1), and of one over TCP: below all UDP.
+/// Type preferences of host candidates (RFC 8445, section 5.1.2.1). TCP ranks below all UDP.
 const HOST: u32 = 126;
 const HOST_TCP: u32 = 90;
 /// The direction preference of a passive candidate (RFC 6544, section 4.2).
 const PASSIVE: u32 = 4;
 
-/// Our addresses, as they are announced; the first is liked best.
+/// The advertised addresses, most preferred first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Doors {
     pub(crate) udp: Vec<SocketAddr>,
@@ -20,18 +19,18 @@ pub(crate) struct Doors {
 }
 
 fn priority(kind: u32, local: u32) -> u32 {
-    // One component: RTP and RTCP share it.
+    // With rtcp-mux there is only component 1.
     (kind << 24) + (local << 8) + 255
 }
 
 impl Doors {
-    /// The address that stands where SDP wants just one.
+    /// The default candidate, for the `m=` and `c=` lines.
     pub(crate) fn default_address(&self) -> SocketAddr {
         let discard = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 9);
         self.udp.first().or(self.tcp.first()).copied().unwrap_or(discard)
     }
 
-    /// All candidates, a line each.
+    /// The `a=candidate` lines.
     pub(crate) fn lines(&self) -> String {
         let mut out = String::new();
         let mut foundation = 0;

@@ -1,8 +1,8 @@
-//! What a publisher's offer is taken for: which of its sections, and by which codecs.
+//! Validates a WHIP offer and selects its media sections and codecs.
 //!
-//! Packets are passed on as they are, so the seller's own payload types and parameters are taken over: whatever profile of
-//! a codec it has (OBS and hardware encoders have many), it's the viewers' decoders that must know it. What can't be
-//! carried is refused with what is wrong with it, as the person who set up the encoder will read it.
+//! Packets are forwarded unmodified, so the publisher's payload types and format parameters are accepted as offered.
+//! Any codec profile is allowed (OBS and hardware encoders use many), since only the viewers decode. Error messages are
+//! written for the person who configures the encoder.
 
 use crate::MediaError;
 use crate::signaling::sdp::{Format, Kind, Offer, Section};
@@ -10,7 +10,7 @@ use forward::Codec;
 use rtc::rtp_transceiver::rtp_sender::{RTCPFeedback, RTCRtpCodec, RTCRtpCodecParameters, RtpCodecKind};
 use webrtc::peer_connection::MediaEngine;
 
-/// Sections that one publisher may have.
+/// Maximum media sections per publisher.
 pub(crate) const TRACKS_MAX: u8 = 4;
 
 fn parameters(format: &Format) -> RTCRtpCodecParameters {
@@ -37,7 +37,7 @@ fn parameters(format: &Format) -> RTCRtpCodecParameters {
     }
 }
 
-/// The codecs of an offer, as the peer connection is to know them.
+/// A media engine with exactly the offered formats registered.
 pub(crate) fn engine(formats: &[Format]) -> Result<MediaEngine, rtc::shared::error::Error> {
     let mut engine = MediaEngine::default();
     for format in formats {
@@ -54,7 +54,7 @@ fn kind_of(codec: Codec) -> RtpCodecKind {
     }
 }
 
-/// All formats of an offer, each payload type once.
+/// The offer's supported formats, deduplicated by payload type.
 pub(crate) fn formats(offer: &Offer) -> Vec<Format> {
     let mut all: Vec<Format> = Vec::new();
     for format in offer.sections.iter().flat_map(|section| &section.formats) {
@@ -81,7 +81,7 @@ fn check(section: &Section) -> Result<(), MediaError> {
     }
 }
 
-/// What the offer would send us, section by section; or why that can't be carried.
+/// The media kind of each usable section, or an error that says why the offer cannot be forwarded.
 pub(crate) fn kinds(offer: &Offer) -> Result<Vec<RtpCodecKind>, MediaError> {
     let media = |section: &&Section| section.kind != Kind::Other;
     let mut sends = offer.sections.iter().filter(media).filter(|s| s.sends).peekable();
@@ -113,8 +113,8 @@ pub(crate) mod tests {
     use std::sync::Arc;
     use tokio::sync::{mpsc, watch};
 
-    /// An offer as OBS's library (libdatachannel) makes it: each section with its own credentials, an `LS` group beside the
-    /// bundle, complete candidates, nothing but the one codec of each kind.
+    /// An offer in the style of OBS (libdatachannel): credentials in every section, an `LS` group beside BUNDLE,
+    /// complete candidates, and one codec per kind.
     pub(crate) fn obs(video: &str) -> String {
         let print = ["3C"; 32].join(":");
         let ice = "a=setup:actpass\r\na=ice-ufrag:oBsU\r\na=ice-pwd:0123456789abcdefABCDEF\r\na=rtcp-mux\r\n";
@@ -193,7 +193,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// The part of an answer has a line that begins with each of these.
+    /// Asserts that `part` has a line starting with each of the `expect` prefixes.
     #[track_caller]
     fn says(name: &str, part: &str, expect: &[&str]) {
         for start in expect {
@@ -217,7 +217,8 @@ pub(crate) mod tests {
         says("picture", picture, &["a=mid:1", "a=recvonly", "a=rtpmap:96 H264/90000"]);
         let parameters = picture.lines().find(|line| line.starts_with("a=fmtp:96 ")).unwrap();
         assert!(parameters.contains("packetization-mode=1"), "{parameters}");
-        // It never asks for candidates later, and one side must begin the handshake: "actpass" is an offer's word.
+        // OBS does not trickle, so the answer needs candidates. It must also pick a DTLS role: `actpass` is only valid
+        // in offers.
         let way = ["a=ice-ufrag:", "a=ice-pwd:", "a=fingerprint:sha-256 ", "a=candidate:"];
         says("the way", &answer, &way);
         let mut setups = answer.lines().filter_map(|line| line.strip_prefix("a=setup:"));

@@ -1,49 +1,46 @@
-//! SDP, as far as WHIP and WHEP need it: an offer is read into plain values, with every bound checked before anything
-//! is built from it.
+//! Parses the parts of an SDP offer that WHIP and WHEP need, with a limit on every size and count.
 //!
-//! Both doors read the offer here. The WHIP door then gives the text to the `webrtc` crate; the WHEP door answers from
-//! these values (`viewer::answer`). What we don't understand is skipped; what we need and don't find is refused.
+//! Both protocols validate offers here. WHIP then passes the text to the `webrtc` crate, and WHEP builds its answer
+//! from the parsed values (`subscriber_answer`). Unknown attributes are ignored, and missing required ones are errors.
 
 use crate::MediaError;
 use forward::Codec;
 
-/// Media sections in an offer.
+/// Maximum media sections per offer.
 const MEDIA_MAX: usize = 32;
-/// Payload types in a section.
+/// Maximum payload types per section.
 const FORMATS_MAX: usize = 128;
 
-/// What kind of media a section carries.
+/// The media type of a section.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Kind {
-    /// Pictures.
     Video,
-    /// Sound.
     Audio,
-    /// Anything else: refused in the answer.
+    /// Any other type. The answer rejects it.
     Other,
 }
 
-/// Who starts DTLS, as the offer says.
+/// The offerer's DTLS role (`a=setup`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Setup {
-    /// We choose.
+    /// The answerer chooses.
     ActPass,
-    /// The peer starts.
+    /// The peer is the DTLS client.
     Active,
-    /// We start.
+    /// The peer is the DTLS server.
     Passive,
 }
 
-/// A payload type that we could use.
+/// An offered payload type with a supported codec.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Format {
     pub(crate) payload_type: u8,
     pub(crate) codec: Codec,
-    /// Format parameters, as they stand.
+    /// Format parameters, verbatim.
     pub(crate) fmtp: String,
-    /// `opus/48000/2`, as it stands.
+    /// The `a=rtpmap` value, verbatim, such as `opus/48000/2`.
     pub(crate) rtpmap: String,
-    /// Payload type of its retransmissions (RFC 4588), if the peer takes them as a stream of their own.
+    /// The associated RTX payload type (RFC 4588), if offered.
     pub(crate) again: Option<u8>,
 }
 
@@ -51,29 +48,29 @@ pub(crate) struct Format {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Section {
     pub(crate) kind: Kind,
-    /// `video`, `audio`, `application`.
+    /// `video`, `audio` or `application`.
     pub(crate) name: String,
-    /// `UDP/TLS/RTP/SAVPF`.
+    /// For example `UDP/TLS/RTP/SAVPF`.
     pub(crate) protocol: String,
-    /// All payload types as listed: what a refusal repeats.
+    /// The `m=` line's format list, which the answer repeats if it rejects the section.
     pub(crate) listed: String,
     pub(crate) mid: String,
-    /// The peer is ready to receive.
+    /// Whether the peer offers to receive.
     pub(crate) receives: bool,
-    /// The peer is ready to send.
+    /// Whether the peer offers to send.
     pub(crate) sends: bool,
-    /// What of it we speak, in the peer's order.
+    /// The supported formats, in the peer's order.
     pub(crate) formats: Vec<Format>,
-    /// Retransmission formats, and of which format they are (`apt`).
+    /// RTX payload types, each with the payload type that it repairs (`apt`).
     again: Vec<(u8, Option<u8>)>,
-    /// Id of the header extension for transport-wide numbers: the peer can tell when each packet came.
+    /// Id of the TWCC header extension, if offered.
     pub(crate) counts: Option<u8>,
 }
 
-/// Transport-wide numbers (draft-holmer-rmcat-transport-wide-cc-extensions-01).
+/// The header extension for transport-wide congestion control (TWCC).
 pub(crate) const COUNTS_URI: &str = "http://www.ietf.org/id/draft-holmer-rmcat-transport-wide-cc-extensions-01";
 
-/// An offer.
+/// A validated offer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Offer {
     pub(crate) ufrag: String,
@@ -185,7 +182,7 @@ impl Section {
             "extmap" => {
                 if let Some((id, COUNTS_URI)) = value.split_once(' ') {
                     let id = id.split('/').next().and_then(|id| id.parse().ok());
-                    // Those that fit a header's short form.
+                    // Only these ids fit the one-byte header form (RFC 8285).
                     self.counts = id.filter(|id| (1..=14).contains(id));
                 }
             }
@@ -231,7 +228,7 @@ impl Section {
 }
 
 impl Section {
-    /// The peer's lines may come in any order: which retransmissions belong to which format is known at the end.
+    /// Links formats to their RTX payload types. Attributes may come in any order, so this runs after parsing.
     fn pair(&mut self) {
         for format in &mut self.formats {
             let own = |again: &&(u8, Option<u8>)| again.1 == Some(format.payload_type);
@@ -241,7 +238,7 @@ impl Section {
 }
 
 impl Offer {
-    /// Reads an offer of at most `max` bytes.
+    /// Parses an offer of at most `max` bytes.
     pub(crate) fn parse(text: &str, max: usize) -> Result<Offer, MediaError> {
         if text.len() > max {
             return Err(MediaError::TooLarge(max));

@@ -1,9 +1,8 @@
-//! The answer to a viewer: which payload types its leg has, and the SDP that says so.
+//! Negotiates a viewer's media and writes the WHEP answer.
 //!
-//! A viewer may come before the stream does, so the answer accepts every codec that both sides speak; which one a
-//! packet uses is looked up when a stream is there (`LegTerms::formats_for`). Retransmissions have a stream of their own
-//! (RFC 4588) where the viewer takes one, else they go in the same stream as the first sending; one ring and one offset map
-//! serve both.
+//! A viewer may connect before the stream is up, so the answer accepts every codec that both sides support. The payload
+//! type is chosen when a track is bound (`NegotiatedMedia::payload_types`). Retransmissions use RTX (RFC 4588) if the
+//! viewer offers it, and otherwise the original SSRC.
 
 use crate::MediaError;
 use crate::signaling::candidates::Doors;
@@ -11,14 +10,14 @@ use crate::signaling::sdp::{COUNTS_URI, Format, Kind, Offer, Section, Setup};
 use forward::Codec;
 use std::fmt::Write as _;
 
-/// One medium of a viewer, as negotiated.
+/// The negotiated parameters of one downtrack.
 #[derive(Clone, Debug)]
 pub(crate) struct LegTerms {
     pub(crate) video: bool,
     pub(crate) ssrc: u32,
-    /// Of retransmissions.
+    /// SSRC of the RTX stream.
     pub(crate) again: u32,
-    /// Id of the header extension by which packets are counted, where the viewer tells when each came.
+    /// Id of the TWCC header extension, if negotiated.
     pub(crate) counts: Option<u8>,
     formats: Vec<Format>,
 }
@@ -30,7 +29,7 @@ fn parameter<'a>(fmtp: &'a str, name: &str) -> Option<&'a str> {
         .map(|p| p.1)
 }
 
-/// How well a format of the leg suits a source: the same codec, and the nearer its parameters the better.
+/// Scores a viewer's format against a source track. Higher is closer, and `None` is incompatible.
 fn suits(format: &Format, codec: Codec, fmtp: &str) -> Option<u8> {
     if format.codec != codec {
         return None;
@@ -58,14 +57,14 @@ fn suits(format: &Format, codec: Codec, fmtp: &str) -> Option<u8> {
 }
 
 impl LegTerms {
-    /// What gets through to the viewer can be seen.
+    /// Whether TWCC can be used, which requires both the header extension and RTX.
     pub(crate) fn can_count(&self) -> bool {
         self.counts.is_some() && self.formats.iter().any(|format| format.again.is_some())
     }
 
-    /// The payload types by which a source's packets, and their retransmissions, go to this viewer, if it can take them.
+    /// The media and RTX payload types for a source track. `None` if the viewer cannot decode it.
     pub(crate) fn payload_types(&self, codec: Codec, fmtp: &str) -> Option<(u8, Option<u8>)> {
-        // The first of the best: the viewer's own order decides between equals.
+        // Ties go to the format that the viewer listed first.
         let mut best: Option<(u8, &Format)> = None;
         for format in &self.formats {
             if let Some(score) = suits(format, codec, fmtp)
@@ -78,17 +77,17 @@ impl LegTerms {
     }
 }
 
-/// The streams of one viewer: never two alike, for they share a key, and a number under it must not come twice.
+/// One viewer's SSRCs. They must be distinct: they share an SRTP key, so a collision would reuse nonces.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Ssrcs {
     pub(crate) video: u32,
     pub(crate) audio: u32,
-    /// Retransmissions of video.
+    /// RTX stream of the video.
     pub(crate) again: u32,
 }
 
 impl Ssrcs {
-    /// From any number.
+    /// Derives three distinct SSRCs from a random number.
     pub(crate) fn from(drawn: u32) -> Ssrcs {
         let base = drawn & !3;
         Ssrcs {
@@ -99,14 +98,14 @@ impl Ssrcs {
     }
 }
 
-/// What our side says of itself.
+/// The local parameters of an answer.
 pub(crate) struct Ours<'a> {
     pub(crate) ufrag: &'a str,
     pub(crate) password: &'a str,
     pub(crate) fingerprint: &'a str,
     pub(crate) doors: &'a Doors,
     pub(crate) ssrcs: Ssrcs,
-    /// The stream's codec and its parameters, if it is up: the offer must have it.
+    /// The live stream's video codec and format parameters, if any. The offer must support them.
     pub(crate) wanted: Option<(Codec, String)>,
 }
 
@@ -189,8 +188,8 @@ fn write_section(out: &mut String, section: &Section, leg: Option<&LegTerms>, ou
     let _ = write!(out, "{}a=end-of-candidates\r\n", ours.doors.lines());
 }
 
-/// Answers a viewer's offer: the SDP, and the legs that it makes. At most one leg of each kind; other sections are
-/// refused in place.
+/// Returns the SDP answer and the negotiated media. At most one audio and one video section are accepted; the others
+/// are rejected with port 0.
 pub(crate) fn answer(offer: &Offer, ours: &Ours<'_>, client: bool) -> Result<(String, Vec<LegTerms>), MediaError> {
     let mut legs: Vec<Option<LegTerms>> = Vec::new();
     for section in &offer.sections {
@@ -200,14 +199,14 @@ pub(crate) fn answer(offer: &Offer, ours: &Ours<'_>, client: bool) -> Result<(St
         let ssrcs = ours.ssrcs;
         let mut formats = section.formats.clone();
         if !video {
-            // Sound is never asked for again: by then it's too late.
+            // Audio has no RTX, because a retransmission would arrive too late.
             formats.iter_mut().for_each(|format| format.again = None);
         }
         legs.push(usable.then_some(LegTerms {
             video,
             ssrc: if video { ssrcs.video } else { ssrcs.audio },
             again: ssrcs.again,
-            // Sound is a trickle: the picture tells enough.
+            // Audio's bitrate is negligible, so TWCC covers only video.
             counts: section.counts.filter(|_| video),
             formats,
         }));
@@ -244,7 +243,8 @@ pub(crate) fn answer(offer: &Offer, ours: &Ours<'_>, client: bool) -> Result<(St
     Ok((out, legs.into_iter().flatten().collect()))
 }
 
-/// We start DTLS unless the peer insists: an answerer that is ready at the first check saves a round trip.
+/// Whether this side is the DTLS client. It is unless the peer insists, as starting at the first ICE check saves a
+/// round trip.
 pub(crate) fn is_client(setup: Setup) -> bool {
     setup != Setup::Active
 }

@@ -1,21 +1,21 @@
-//! Fragments of SDP (RFC 8840): what a session that has begun says of ICE, on its way in and out.
+//! SDP fragments for trickle ICE and ICE restarts (RFC 8840), as exchanged by `PATCH` on a WHIP or WHEP session.
 
 use crate::MediaError;
 use crate::signaling::candidates::Doors;
 use crate::signaling::sdp::token;
 
-/// A trickle fragment (RFC 8840): the peer's credentials, if named, and its candidates.
+/// The peer's ICE credentials, if present, and its candidates.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Fragment {
     pub(crate) ufrag: Option<String>,
     pub(crate) password: Option<String>,
-    /// `candidate:…` values, with the mid of their section.
+    /// The section's mid and the `candidate:…` value.
     pub(crate) candidates: Vec<(Option<String>, String)>,
 }
 
 impl Fragment {
-    /// The new credentials, if they restart ICE: that is, if they aren't the ones that are known. A fragment may well repeat
-    /// those, with candidates or with their end.
+    /// The new credentials if this fragment restarts ICE. `known` is the current username fragment, which a plain
+    /// trickle may repeat.
     pub(crate) fn restart(&self, known: &str) -> Result<Option<(&str, &str)>, MediaError> {
         match (self.ufrag.as_deref(), self.password.as_deref()) {
             (None, None) => Ok(None),
@@ -25,7 +25,7 @@ impl Fragment {
         }
     }
 
-    /// Reads a fragment of at most `max` bytes.
+    /// Parses a fragment of at most `max` bytes.
     pub(crate) fn parse(text: &str, max: usize) -> Result<Fragment, MediaError> {
         if text.len() > max {
             return Err(MediaError::TooLarge(max));
@@ -53,8 +53,8 @@ impl Fragment {
     }
 }
 
-/// An offer as its peer would make it again to restart ICE with these credentials. Its candidates were found for the old ones; new ones
-/// come by themselves.
+/// Rewrites `offer` as an ICE restart with new credentials. The old candidates are removed, as new ones will be
+/// trickled.
 pub(crate) fn restarted(offer: &str, ufrag: &str, password: &str) -> String {
     let mut out = String::with_capacity(offer.len());
     for line in offer.lines().map(str::trim_end).filter(|line| !line.is_empty()) {
@@ -69,7 +69,7 @@ pub(crate) fn restarted(offer: &str, ufrag: &str, password: &str) -> String {
     out
 }
 
-/// What an answer says of ICE, as a fragment: our credentials and candidates, which stand for all sections, as they are bundled.
+/// Extracts an answer's ICE credentials and candidates as a fragment. With BUNDLE, the first section's apply to all.
 pub(crate) fn of_answer(answer: &str) -> String {
     let lines = || answer.lines().map(str::trim_end);
     let first = |name: &str| lines().find(|line| line.starts_with(name));
@@ -88,7 +88,7 @@ pub(crate) fn of_answer(answer: &str) -> String {
     out
 }
 
-/// The fragment that answers a viewer's restart of ICE: new credentials, and where to find us.
+/// The response to a viewer's ICE restart: the new credentials and the local candidates.
 pub(crate) fn of_doors(ufrag: &str, password: &str, doors: &Doors) -> String {
     format!(
         "a=ice-lite\r\na=ice-ufrag:{ufrag}\r\na=ice-pwd:{password}\r\n{}a=end-of-candidates\r\n",

@@ -1,16 +1,14 @@
-//! When pictures and sound were captured, as this node knows it: at an origin from the seller, at a relay from its parent.
+//! Maps each track's RTP timestamps to capture times, for lip sync and for measuring glass-to-glass delay.
 //!
 //! ```text
-//!   seller's reports --Uplink--> line --.                                    .--> sender reports to viewers
-//!                                       v                                    |
-//!                                 Track's Capture --(four times a second)--> trunk: line, legs --> the child's Capture
-//!                                       |
-//!                                 Places (a viewer's own RTP times) --> `Media::captured`: the table for its page
+//!   publisher's sender reports --> UplinkTiming --> CaptureTiming (per track) --> sender reports to viewers
+//!                                                     |    '--> trunk, 4 times a second --> the child's CaptureTiming
+//!                                                     '--> ViewerTimeline --> `Media::capture_info`
 //! ```
 //!
-//! A line is in this node's media clock. From node to node it is moved by how far the two clocks are apart, which both
-//! ends of a trunk measure by asking. With it go the legs so far: how long after its capture a picture was whole at each
-//! node of the way, as a running mean.
+//! A mapping is expressed in this node's media clock. A relay shifts its parent's mapping by the offset between their
+//! clocks, which it measures with NTP-style requests over the trunk. The mapping travels with one cumulative delay per
+//! node on the path: the moving average of the time from capture until a frame is complete there.
 
 use crate::metrics::{self, DelayLeg};
 use crate::stream::{Clock, Track};
@@ -22,27 +20,27 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-/// Between two tellings of a line to the nodes below, ms.
+/// Interval at which a mapping is sent to child relays.
 const TELL_MS: u64 = 250;
-/// A picture in so many is written down in the histograms.
+/// One frame in this many is recorded in the delay histogram.
 const ONE_IN: u32 = 16;
-/// What a new picture counts for in a mean.
+/// A new sample has weight `1 / EWMA_DIVISOR` in the moving average.
 const SHARE: i64 = 16;
-/// Older than this, a picture was kept, not carried. µs.
+/// Longer delays come from cached frames and are ignored.
 const FAR: i64 = 10_000_000;
-/// The extension by which a packet says itself when it was captured.
+/// The RTP header extension that carries a packet's capture time.
 pub(crate) const ACT_URI: &str = "http://www.webrtc.org/experiments/rtp-hdrext/abs-capture-time";
 
-/// A seller's uplink: what it says of its clock, and the lines that follow from that.
+/// Estimates a publisher's clock and derives its tracks' mappings from it.
 pub(crate) struct Uplink {
     clock: Clock,
     seller: Mutex<Seller>,
-    /// The extension's id in this seller's packets.
+    /// Id of the `abs-capture-time` extension, if it was offered.
     act: Option<u8>,
 }
 
 impl Uplink {
-    /// `offer`: the seller's, for the ids of its extensions.
+    /// `offer` is the publisher's SDP, which assigns the extension ids.
     pub(crate) fn new(clock: Clock, offer: &str) -> Arc<Uplink> {
         Arc::new(Uplink {
             clock,
@@ -51,18 +49,18 @@ impl Uplink {
         })
     }
 
-    /// A sender report of the seller came in at `at`.
+    /// Handles a sender report that arrived `at`.
     pub(crate) fn report(&self, ssrc: u32, ntp: u64, rtp: u32, at: Instant) {
         self.seller.lock().report(ssrc, ntp, rtp, self.clock.us_at(at));
     }
 
-    /// The round trip to the seller, as its connection measures it.
+    /// Adds a sample of the round trip to the publisher.
     pub(crate) fn round_trip(&self, took: Duration) {
         let now = self.clock.us();
         self.seller.lock().round_trip(took.as_micros() as i64, now);
     }
 
-    /// A packet of the seller's came in: its track's line is brought up to date.
+    /// Updates the track's mapping from an incoming packet.
     pub(crate) fn packet(&self, track: &Track, raw: &[u8]) {
         let Ok(header) = Header::parse(raw) else { return };
         let now = self.clock.us();
@@ -89,29 +87,29 @@ fn act_id(offer: &str) -> Option<u8> {
         let id = id.split('/').next()?.parse().ok()?;
         (uri.split(' ').next() == Some(ACT_URI) && id != 0).then_some(id)
     };
-    // Bundled sections use one id for one extension.
+    // With BUNDLE, an extension has the same id in every section.
     offer.lines().find_map(value)
 }
 
 #[derive(Default)]
 struct Held {
     line: Option<Line>,
-    /// From capture to whole at each node above, µs.
+    /// Delay from capture to each upstream node.
     above: Vec<u32>,
-    /// The same at this node.
+    /// Delay from capture to this node.
     here: Option<i64>,
     pictures: u32,
     told: Option<u64>,
 }
 
-/// A track's line at this node.
+/// A track's mapping from RTP time to capture time, and its delays.
 #[derive(Default)]
 pub(crate) struct Capture {
     held: Mutex<Held>,
 }
 
 impl Capture {
-    /// The line, and the legs above this node.
+    /// Sets the mapping and the delays of the upstream nodes.
     pub(crate) fn is(&self, line: Line, above: &[u32]) {
         let mut held = self.held.lock();
         held.line = Some(line);
@@ -125,12 +123,12 @@ impl Capture {
         self.held.lock().line
     }
 
-    /// A picture became whole here.
+    /// Records the delay of a frame that has just become complete.
     pub(crate) fn picture(&self, timestamp: u32, now: i64) {
         let mut held = self.held.lock();
         let Some(line) = held.line else { return };
         let took = now.saturating_sub(line.at(timestamp));
-        // What was asked for again, or replayed, says nothing of the way.
+        // A replayed or retransmitted frame does not reflect the path's delay.
         if !(0..FAR).contains(&took) {
             return;
         }
@@ -146,12 +144,12 @@ impl Capture {
         }
     }
 
-    /// From capture to whole at each node of the way, this one last, µs.
+    /// Delay from capture to each node on the path, this node last.
     pub(crate) fn legs(&self) -> Vec<u32> {
         Held::legs(&self.held.lock())
     }
 
-    /// What the nodes below are to be told, if it is time to.
+    /// The mapping and delays for child relays, if an update is due.
     pub(crate) fn due(&self, now_ms: u64) -> Option<(Line, Vec<u32>)> {
         let mut held = self.held.lock();
         let line = held.line?;
@@ -170,31 +168,30 @@ impl Held {
     }
 }
 
-/// How far the clocks of the nodes above are from ours.
+/// Clock offsets of parent nodes.
 #[derive(Default)]
 pub(crate) struct Clocks {
     apart: Mutex<HashMap<u64, Apart>>,
 }
 
 impl Clocks {
-    /// A parent answered: asked at `asked`, read `theirs`, here at `now`.
+    /// Adds a sample: the request left at `sent`, the parent's clock read `theirs`, and the response arrived at `now`.
     pub(crate) fn answered(&self, node: u64, (asked, theirs, now): (i64, i64, i64)) {
         self.apart.lock().entry(node).or_default().answered(asked, theirs, now);
     }
 
-    /// A parent's line in our clock, once its clock is known.
+    /// Converts a parent's mapping to the local clock. `None` until the offset is known.
     pub(crate) fn ours(&self, node: u64, line: Line) -> Option<Line> {
         let ahead = self.apart.lock().get(&node)?.ahead()?;
         Some(line.moved(ahead.saturating_neg()))
     }
 }
 
-/// Where a viewer's picture is: its track, and what the viewer's RTP times are ahead of the track's.
+/// The video track that a viewer receives, and the offset of the viewer's RTP timestamps from the track's.
 #[derive(Default)]
 pub(crate) struct Place(Mutex<(Weak<Track>, u32)>);
 
 impl Place {
-    /// The viewer's video follows `track`, `ahead` of it.
     pub(crate) fn is(&self, track: &Arc<Track>, ahead: u32) {
         let mut held = self.0.lock();
         if held.1 != ahead || !std::ptr::eq(held.0.as_ptr(), Arc::as_ptr(track)) {
@@ -202,7 +199,7 @@ impl Place {
         }
     }
 
-    /// What the viewer's page needs to know.
+    /// `None` if the track has ended or has no mapping yet.
     pub(crate) fn captured(&self, clock: Clock) -> Option<Captured> {
         let (track, ahead) = self.0.lock().clone();
         let track = track.upgrade()?;
@@ -215,14 +212,14 @@ impl Place {
     }
 }
 
-/// What a viewer's RTP times stand for, at this moment.
+/// What a viewer needs to compute glass-to-glass delay from its RTP timestamps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Captured {
-    /// The RTP time, as the viewer receives it, of a picture that is captured right now.
+    /// The RTP timestamp, as the viewer would receive it, of a frame captured right now.
     pub rtp: u32,
-    /// Its ticks a second.
+    /// RTP clock rate in Hz.
     pub rate: u32,
-    /// From its capture until a picture is whole at each node of the way, µs: the origin first, this node last.
+    /// Delay from capture until a frame is complete at each node on the path: the origin first, this node last.
     pub legs_us: Vec<u32>,
 }
 
@@ -259,7 +256,7 @@ mod tests {
         assert_eq!((origin.due(0), origin.legs()), (None, vec![]));
         origin.is(LINE, &[]);
         origin.picture(90_000, 1_005_000);
-        // A picture that was asked for again, after a minute.
+        // A frame that is replayed a minute later.
         origin.picture(90_000, 61_000_000);
         let (line, legs) = origin.due(10).unwrap();
         assert_eq!((line, &legs[..]), (LINE, &[5_000][..]));

@@ -1,22 +1,22 @@
-//! Which of an auction's streams are over, by the auction's own word.
+//! Fencing of stale streams.
 //!
-//! The auction's shard names each stream that comes up, in one order for all. A node that was frozen or cut off may still hold
-//! an older one and offer it to its children in good faith. Whoever has heard a newer name doesn't take it:
+//! The auction's shard puts its streams in a total order. A node that was paused or partitioned may still offer an
+//! older stream to its children. A child that has seen a newer stream id rejects it:
 //!
 //! ```text
-//!   shard:  s1 at node 1 ... s2 at node 4      (the seller moved while node 1, or a relay of it, was frozen)
-//!   relay:  "I have s1"  --> a child that heard of s2 asks the next parent
+//!   shard:  s1 at node 1 ... s2 at node 4      (the seller moved while node 1, or one of its relays, was paused)
+//!   relay:  offers s1  --> a child that has seen s2 tries the next parent
 //! ```
 //!
-//! A stream that was never named is taken: pictures don't wait for the shard. Should the shard name an old one again (its replica
-//! here was behind), it counts again.
+//! A stream that the shard has not reported yet is accepted, so that video does not wait for consensus. If the shard
+//! reports an old stream again (the local replica was lagging), that stream is valid again.
 
 use std::collections::VecDeque;
 
-/// Names remembered; a stream that ended so many streams ago is offered by nobody.
+/// Number of ended stream ids to remember. No node still offers an older one.
 const OVER_MAX: usize = 16;
 
-/// What the auction said of its streams.
+/// The current and recently ended streams, according to the auction.
 #[derive(Debug, Default)]
 pub(crate) struct Fence {
     current: Option<String>,
@@ -24,7 +24,7 @@ pub(crate) struct Fence {
 }
 
 impl Fence {
-    /// The auction's stream is this one.
+    /// Makes `stream` the current one, and ends its predecessor.
     pub(crate) fn up(&mut self, stream: &str) {
         if self.current.as_deref() == Some(stream) {
             return;
@@ -36,13 +36,13 @@ impl Fence {
         self.over.drain(..excess);
     }
 
-    /// The auction has no stream.
+    /// Ends the current stream.
     pub(crate) fn down(&mut self) {
         let before = self.current.take();
         self.over.extend(before);
     }
 
-    /// It was replaced or ended.
+    /// Whether `stream` was replaced or ended.
     pub(crate) fn is_over(&self, stream: &str) -> bool {
         self.over.iter().any(|over| over == stream)
     }

@@ -1,14 +1,14 @@
-//! A stage: one auction's video at this node.
+//! `StreamHub`: one auction's stream on this node, and its fan-out to workers and child relays.
 //!
 //! ```text
-//!   publisher or trunk --push--> Track (ring, picture group, keyframe gate)
-//!                                  |-- call --> lanes with viewers of this stage (they follow the ring by cursor)
-//!                                  '-- child --> trunk (one copy per node below)
+//!   publisher or trunk --push--> Track (ring buffer, latest GOP, keyframe request throttle)
+//!                                  |-- wakeup --> workers with viewers of this hub (each viewer has a cursor in the ring)
+//!                                  '-- packet --> trunk (one copy per child relay)
 //! ```
 //!
-//! One writer per track (the publisher's task, or the trunk's); readers take the ring's lock for the moment of copying a
-//! few handles. A call carries nothing: a lane that was busy finds several packets in the ring at once, so the
-//! lanes' queues can't fill with packets.
+//! Each track has one writer: the publisher's task or the relay socket's. Readers hold the track's lock only to clone a
+//! few `Arc`s. A wakeup carries no packet, so worker queues cannot fill up with media: a busy worker finds several
+//! packets in the ring at once.
 
 pub(crate) mod capture_time;
 mod fence;
@@ -38,7 +38,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// Milliseconds since the process's media plane started: the clock that `forward` is given.
+/// Monotonic time since the SFU started. All times passed to `forward` come from this clock.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock(pub(crate) Instant);
 
@@ -47,19 +47,18 @@ impl Clock {
         self.0.elapsed().as_millis() as u64
     }
 
-    /// The same in µs, as capture instants are counted.
     pub(crate) fn us(self) -> i64 {
         self.us_at(Instant::now())
     }
 
-    /// What it read, or will read, at an instant.
+    /// The reading at a past or future instant. Negative before the clock's start.
     pub(crate) fn us_at(self, at: Instant) -> i64 {
         let since = at.saturating_duration_since(self.0).as_micros() as i64;
         since - self.0.saturating_duration_since(at).as_micros() as i64
     }
 }
 
-/// A packet as it came, its header, and when it came to this node.
+/// A received RTP packet with its parsed header and arrival time.
 #[derive(Debug)]
 pub(crate) struct Stored {
     pub(crate) raw: Bytes,
@@ -67,7 +66,7 @@ pub(crate) struct Stored {
     pub(crate) at: Instant,
 }
 
-/// What is behind a track's lock.
+/// The part of a track that is behind its lock.
 pub(crate) struct TrackState {
     pub(crate) ring: Ring<Arc<Stored>>,
     pub(crate) group: Group,
@@ -75,24 +74,23 @@ pub(crate) struct TrackState {
     meter: Meter,
 }
 
-/// One track of a stream.
+/// One audio track, video track or simulcast layer.
 pub(crate) struct Track {
-    /// Its number in trunk frames.
+    /// Identifies the track in trunk frames.
     pub(crate) number: u8,
     pub(crate) codec: Codec,
     pub(crate) fmtp: String,
-    /// The seller's name for this layer of its picture; empty: there is only one.
+    /// The simulcast RID. Empty without simulcast.
     pub(crate) layer: String,
     state: Mutex<TrackState>,
-    /// Rows of its newest keyframe; 0: not known.
+    /// Height of the latest keyframe. 0 if unknown.
     height: AtomicU16,
-    /// What a parent says that it carries, bits a second; 0: nothing, or there is no parent.
+    /// Bits per second, as reported by the parent. 0 at the origin, or if the track is inactive.
     told: AtomicU64,
-    /// Legs of viewers here that have it, or wait for it.
+    /// Local downtracks that receive this track or are switching to it.
     followers: AtomicU64,
-    /// When it was captured.
     pub(crate) capture: Capture,
-    /// What follows its packets to nodes at the end of a long and bad way.
+    /// FEC encoder for children behind long, lossy links.
     pub(crate) parity: Mutex<Parity>,
     pub(crate) packets: AtomicU64,
     pub(crate) frames: AtomicU64,
@@ -126,7 +124,7 @@ impl Track {
         }
     }
 
-    /// The same as one layer of several.
+    /// Marks the track as the simulcast layer with this RID.
     pub(crate) fn of_layer(self, layer: &str) -> Track {
         Track {
             layer: layer.into(),
@@ -134,7 +132,7 @@ impl Track {
         }
     }
 
-    /// How it stands as a layer.
+    /// The track's current bitrate, height and activity, for layer selection.
     pub(crate) fn stands(&self, now: u64) -> Layer {
         let (rate, heard) = self.read(|state| (state.meter.rate(), state.meter.heard()));
         let told = self.told.load(Ordering::Relaxed);
@@ -142,12 +140,12 @@ impl Track {
             track: self.number,
             rate: if told > 0 { told } else { rate },
             height: self.height.load(Ordering::Relaxed),
-            // What a parent has, and nobody here asked for, is as good as here.
+            // A layer that the parent has counts as active, even if this node is not subscribed to it.
             heard: if told > 0 { now } else { heard },
         }
     }
 
-    /// A parent tells how it stands there.
+    /// Stores the bitrate and height that the parent reports.
     pub(crate) fn is_told(&self, rate: u64, height: u16) {
         self.told.store(rate, Ordering::Relaxed);
         if height > 0 {
@@ -159,26 +157,27 @@ impl Track {
         look(&self.state.lock())
     }
 
-    /// A relay takes the track again that it let go: what is still here of it isn't followed by what comes, and nobody may start with it.
+    /// Clears the cache when a relay resubscribes to the track. The old packets are not contiguous with the new ones,
+    /// so no viewer may start from them.
     fn begin_anew(&self) {
         let mut state = self.state.lock();
         state.ring.clear();
         state.group = Group::default();
     }
 
-    /// A relay asks its parent for the track from its newest picture group on.
+    /// Notes that the latest GOP has been requested from the parent.
     pub(crate) fn ask_group(&self) {
         if self.codec.is_video() {
             self.state.lock().group.ask();
         }
     }
 
-    /// What the parent sends for it (see `Group::comes`).
+    /// Notes which packets the parent is sending in response (see `Group::comes`).
     pub(crate) fn group_comes(&self, burst: Option<(u64, u64)>) {
         self.state.lock().group.comes(burst);
     }
 
-    /// Where a node below starts with this track. None: the beginning isn't here yet itself.
+    /// Where a new child relay starts in this track. `None` while this node is still waiting for the GOP itself.
     pub(crate) fn beginning(&self, now: u64, age_max: u64) -> Option<Beginning> {
         let state = self.state.lock();
         if state.group.is_coming() {
@@ -195,7 +194,8 @@ impl Track {
         })
     }
 
-    /// Takes a packet in. False: it was here already, or came too late. The second part: ask for a keyframe now.
+    /// Caches a packet. Returns whether it was new (neither a duplicate nor too late), and whether a keyframe request
+    /// is due.
     fn insert(&self, sequence: u64, stored: Arc<Stored>, now: u64) -> (bool, bool) {
         let payload = &stored.raw[stored.header.payload.clone()];
         let keyframe = self.codec.is_video() && self.codec.starts_keyframe(payload);
@@ -221,17 +221,17 @@ impl Track {
     }
 }
 
-/// The first packets of a track that a node below gets.
+/// The range of cached packets that a new child relay starts with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Beginning {
-    /// Of the newest picture group; without a fresh one, the next to come.
+    /// Start of the latest GOP, or the next packet to arrive if there is no recent GOP.
     pub(crate) first: u64,
     pub(crate) newest: u64,
-    /// How long the first has been here, ms.
+    /// Time since the first packet arrived.
     pub(crate) age: u64,
 }
 
-/// A track that a viewer here has, or waits for: while there is one, a relay asks its parent for it.
+/// Counts a local viewer's interest in a track. A relay stays subscribed to the track while any guard exists.
 pub(crate) struct Followed {
     stage: Arc<Stage>,
     pub(crate) track: Arc<Track>,
@@ -265,24 +265,24 @@ impl Drop for Followed {
     }
 }
 
-/// How a stream's source is asked for a keyframe.
+/// Sends keyframe requests upstream, to the publisher or the parent relay.
 pub(crate) trait Source: Send + Sync {
-    /// One ask, already merged.
+    /// Requests a keyframe. The caller has already coalesced and throttled the requests.
     fn keyframe(&self, track: u8);
 }
 
-/// A stream that is up.
+/// One publication, from its first packet until its publisher leaves.
 pub(crate) struct Live {
     pub(crate) id: String,
-    /// Its number in trunk frames.
+    /// Identifies the stream in trunk frames.
     pub(crate) number: u64,
     pub(crate) epoch: u32,
-    /// Its publisher is connected here.
+    /// Whether the publisher is connected to this node.
     pub(crate) origin: bool,
-    /// Grows as tracks show themselves; never shrinks.
+    /// Grows as tracks appear, and never shrinks.
     pub(crate) tracks: ArcSwap<Vec<Arc<Track>>>,
     pub(crate) source: Box<dyn Source>,
-    /// Where its recording takes its packets, if it is recorded here.
+    /// Set if this node records the stream.
     pub(crate) tap: OnceLock<Tap>,
 }
 
@@ -295,7 +295,7 @@ impl Live {
         self.tracks.load().iter().find(|t| t.codec.is_video()).cloned()
     }
 
-    /// The layers of its picture that are sent, the lowest first; none: it has only one form.
+    /// The active simulcast layers, lowest first. Empty without simulcast.
     pub(crate) fn layers(&self, now: u64) -> Vec<Layer> {
         let tracks = self.tracks.load();
         let named = tracks.iter().filter(|track| !track.layer.is_empty());
@@ -304,8 +304,8 @@ impl Live {
         layers
     }
 
-    /// The tracks that somebody needs who has these followers: layers that they follow, the lowest for whoever comes next, and all that
-    /// is no layer.
+    /// The tracks needed on this node: every non-simulcast track, every layer with a viewer, and the lowest layer, on
+    /// which the next viewer will start.
     fn needed(&self, now: u64) -> Tracks {
         let lowest = self.layers(now).first().map(|layer| layer.track);
         let tracks = self.tracks.load();
@@ -316,7 +316,7 @@ impl Live {
         needed.fold(Tracks::NONE, |all, track| all.with(track.number))
     }
 
-    /// Adds a track, unless its number is taken.
+    /// Adds a track unless one with its number exists.
     pub(crate) fn add(&self, track: Arc<Track>) {
         self.tracks.rcu(|tracks| {
             let mut tracks = Vec::clone(tracks);
@@ -328,73 +328,73 @@ impl Live {
     }
 }
 
-/// Why a lane is called to a stage; the second says more than the first.
+/// Why a worker is woken. A higher value supersedes a pending lower one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Call {
-    /// A picture has begun: what leaves together costs less, so its end is waited for, for a moment.
+    /// Part of a video frame has arrived. The worker waits briefly for the rest, to send it in one batch.
     Begun = 1,
-    /// There is something that can't gain by waiting.
+    /// A frame is complete, audio has arrived, or the stream has changed.
     Due = 2,
 }
 
-/// Who calls a lane.
+/// Wakes one worker. Returns false if its queue is full.
 pub(crate) struct LaneHook {
     pub(crate) call: Box<dyn Fn(&Arc<Stage>, Call) -> bool + Send + Sync>,
 }
 
-/// Who carries packets to nodes below.
+/// Forwards packets to child relays.
 pub(crate) trait Children: Send + Sync {
     fn media(&self, nodes: &[u64], live: &Live, track: u8, sequence: u64, stored: &Arc<Stored>);
 }
 
-/// What of a stage others wait for.
+/// The part of a hub's state that other tasks watch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct News {
-    /// The stream that is up, and how many tracks it has.
+    /// Id and track count of the live stream.
     pub(crate) live: Option<(String, usize)>,
-    /// Where the auction says that its stream comes in.
+    /// The origin node, according to the auction.
     pub(crate) origin: Option<u64>,
-    /// A publisher is connected here.
+    /// Whether a publisher is connected to this node.
     pub(crate) local: bool,
-    /// Somebody wants the stream here.
+    /// Whether a viewer or child relay wants the stream.
     pub(crate) wanted: bool,
-    /// Which of its tracks.
+    /// The tracks that are wanted.
     pub(crate) tracks: Tracks,
 }
 
-/// One auction's video at this node.
+/// One auction's stream on this node. It outlives individual publications.
 pub(crate) struct Stage {
     pub(crate) auction: String,
     pub(crate) live: ArcSwapOption<Live>,
     pub(crate) demand: Mutex<Demand>,
-    /// Per lane: the `Call` that it hasn't answered yet, or 0; and how many viewers it has here.
+    /// Per worker: its pending `Wakeup` (0 for none) and its number of viewers of this hub.
     called: Vec<(AtomicU8, AtomicU64)>,
     lanes: Arc<Vec<LaneHook>>,
     children: Arc<dyn Children>,
-    /// Which tracks the nodes below want.
+    /// The tracks that each child relay subscribes to.
     wants: Mutex<Wants>,
-    /// Nodes below that want a track, by its number, as the packet path reads them.
+    /// Child nodes indexed by track number: a lock-free snapshot for the packet path.
     below: ArcSwap<Vec<Vec<u64>>>,
     pub(crate) news: watch::Sender<News>,
-    /// The publisher whose stream is up here.
+    /// The local publisher of the live stream.
     pub(crate) publisher: Mutex<Option<Publishing>>,
-    /// Publishers on their way: the stage isn't idle.
+    /// Publishers that are connecting or connected. They keep the hub from being removed.
     pub(crate) pins: AtomicU64,
-    /// The node whose packets we take, if the stream comes by a trunk.
+    /// The parent whose packets this node accepts, if the stream is relayed.
     pub(crate) feeder: watch::Sender<Option<u64>>,
-    /// Which streams are over.
     pub(crate) fence: Mutex<Fence>,
-    /// Ends the stage's puller.
+    /// Stops the hub's upstream task.
     pub(crate) stop: CancellationToken,
     pub(crate) replay_age_ms: u64,
     clock: Clock,
 }
 
-/// A publisher at a stage.
+/// Identifies and stops a hub's local publisher.
 pub(crate) struct Publishing {
     pub(crate) session: String,
     pub(crate) stop: CancellationToken,
-    /// The auction has named this node as origin since: from now on another origin means that the seller moved.
+    /// Whether the auction has named this node as the origin. After that, a different origin means that the seller
+    /// moved.
     pub(crate) confirmed: bool,
 }
 
@@ -426,7 +426,7 @@ impl Stage {
         })
     }
 
-    /// A packet of `live` came in.
+    /// Caches an incoming packet and fans it out to the recorder, child relays and workers.
     pub(crate) fn push(self: &Arc<Stage>, live: &Arc<Live>, track: &Track, sequence: u64, raw: Bytes) {
         let Ok(header) = Header::parse(&raw) else {
             metrics::dropped("malformed");
@@ -457,19 +457,19 @@ impl Stage {
         self.call(if begun { Call::Begun } else { Call::Due });
     }
 
-    /// Calls the lanes that have viewers here, unless they are called already.
+    /// Wakes each worker that has viewers of this hub, unless an equal or stronger wakeup is pending.
     fn call(self: &Arc<Stage>, call: Call) {
         for (hook, (called, viewers)) in self.lanes.iter().zip(&self.called) {
             let needed =
                 viewers.load(Ordering::Relaxed) > 0 && called.fetch_max(call as u8, Ordering::AcqRel) < call as u8;
             if needed && !(hook.call)(self, call) {
-                // The lane is full of other work; the next packet tries again.
+                // The worker's queue is full. The next packet retries.
                 called.store(0, Ordering::Release);
             }
         }
     }
 
-    /// A lane comes: packets from here on need another call.
+    /// Clears a worker's pending wakeup, so that the next packet wakes it again.
     pub(crate) fn comes(&self, lane: usize) {
         if let Some((called, _)) = self.called.get(lane) {
             called.store(0, Ordering::Release);
@@ -486,11 +486,12 @@ impl Stage {
         }
     }
 
-    /// Somebody below or here needs a keyframe of this track.
+    /// Requests a keyframe for a viewer or child relay, subject to the track's throttle.
     pub(crate) fn ask_keyframe(&self, live: &Live, track: &Track) {
         let ask = track.codec.is_video() && {
             let mut state = track.state.lock();
-            // A group that is on its way serves whoever asks; if it doesn't come, the gate asks again.
+            // A GOP in flight from the parent satisfies the request. If it never arrives, the throttle repeats the
+            // request.
             state.gate.ask(self.clock.ms()) && !state.group.is_coming()
         };
         if ask {
@@ -498,7 +499,7 @@ impl Stage {
         }
     }
 
-    /// The stream changed: another one, none, or more tracks.
+    /// Replaces or clears the live stream. Also call this after adding tracks to it.
     pub(crate) fn set_live(self: &Arc<Stage>, live: Option<Arc<Live>>) {
         let named = live.as_ref().map(|live| (live.id.clone(), live.tracks.load().len()));
         let id = |live: &Option<(String, usize)>| live.as_ref().map(|(id, _)| id.clone());
@@ -512,7 +513,7 @@ impl Stage {
         self.call(Call::Due);
     }
 
-    /// Ends the stream if it is still this one.
+    /// Clears the live stream if it is still `id`. Returns whether it was.
     pub(crate) fn clear_live(self: &Arc<Stage>, id: &str) -> bool {
         let current = self.live.load().as_ref().is_some_and(|live| live.id == id);
         if current {
@@ -521,7 +522,7 @@ impl Stage {
         current
     }
 
-    /// Changes who wants the stream, and tells the packet path and the puller.
+    /// Modifies the set of viewers and leases, and propagates the change to the packet path and the upstream task.
     pub(crate) fn demand<R>(&self, change: impl FnOnce(&mut Demand) -> R) -> R {
         let mut demand = self.demand.lock();
         let result = change(&mut demand);
@@ -538,19 +539,18 @@ impl Stage {
         result
     }
 
-    /// A node below wants these tracks of the stream from now on.
+    /// Sets the tracks that a child relay subscribes to.
     pub(crate) fn want(&self, node: u64, tracks: Tracks) {
         let nodes: Vec<u64> = self.demand.lock().leased().collect();
         self.wants.lock().want(node, tracks, &nodes);
         self.demand(|_| {});
     }
 
-    /// Which tracks a node below wants.
     pub(crate) fn wanted_by(&self, node: u64) -> Tracks {
         self.wants.lock().of(node)
     }
 
-    /// Finds out which tracks are needed here and below, and tells the puller.
+    /// Recomputes the tracks needed by this node and its children, and notifies the upstream task.
     pub(crate) fn choose(&self) {
         let live = self.live.load();
         let here = live.as_ref().map_or(Tracks::ALL, |live| live.needed(self.clock.ms()));
@@ -567,7 +567,7 @@ impl Stage {
         });
     }
 
-    /// Nobody is here, above or below: the stage can be forgotten.
+    /// Whether the hub has no publisher, stream, viewer or child, and can be removed.
     pub(crate) fn is_idle(&self) -> bool {
         let news = self.news.borrow();
         !news.local && !news.wanted && news.live.is_none() && self.pins.load(Ordering::Acquire) == 0

@@ -1,13 +1,13 @@
-//! How large the picture is that starts in a packet: by it layers are put in order, and a viewer's window is compared.
+//! Reads a keyframe's resolution, which orders simulcast layers and is compared with a viewer's height limit.
 
 use crate::record::h264;
 use forward::Codec;
 
-/// Type of an H.264 unit that describes the sequence, and of one that holds several units.
+/// H.264 NAL unit types: sequence parameter set and aggregation packet (RFC 6184).
 const SPS: u8 = 7;
 const STAP_A: u8 = 24;
 
-/// Width and height, if this packet tells them.
+/// Width and height, if this RTP payload contains them.
 pub(crate) fn size(codec: Codec, payload: &[u8]) -> Option<(u16, u16)> {
     if codec != Codec::H264 {
         return codec.size(payload);
@@ -28,7 +28,7 @@ mod tests {
 
     #[test]
     fn sizes_by_codec() {
-        // Baseline, 640 x 368 less 8 rows.
+        // Baseline profile, 640 x 368 cropped by 8 lines.
         let sps = [0x67, 0x42, 0xc0, 0x1e, 0xda, 0x02, 0x80, 0xbf, 0xe5, 0x84, 0x00];
         let size_alone = size(Codec::H264, &sps);
         let mut together = vec![0x78, 0, sps.len() as u8];

@@ -1,4 +1,4 @@
-//! A stage without sockets: what reaches the seller, and how many copies go down, are counted.
+//! Tests of `StreamHub` without sockets. They count keyframe requests and the copies sent to child relays.
 
 #![allow(clippy::unwrap_used)]
 use super::*;
@@ -18,14 +18,15 @@ fn a_crowds_keyframe_asks_are_one_ask() {
     assert_eq!(counts.asks.load(Ordering::Relaxed), 1, "within the gap, and served");
 }
 
-/// A stage whose clock reads so many ms.
+/// A hub whose clock reads `now` milliseconds.
 fn stage_at(now: u64, counts: &Arc<Counts>, replay_age: Duration) -> Arc<Stage> {
     let clock = Clock(Instant::now() - Duration::from_millis(now));
     Stage::new("lamp", Arc::default(), counts.clone(), clock, replay_age)
 }
 
-/// A minute in which 10,000 viewers join, one each 6 ms, and a picture comes each 30 ms. Whoever finds no keyframe that is younger than
-/// `replay_age` asks for one, and the seller makes it `late` ms after it heard. `expect`: how many asks it hears.
+/// Simulates a minute in which a viewer joins every 6 ms (10,000 in all) and a frame arrives every 30 ms. A viewer that
+/// finds no keyframe younger than `replay_age` requests one, and the publisher delivers it `late` ms later. `expect` is
+/// the number of requests that reach the publisher.
 #[track_caller]
 fn check_joins(name: &str, replay_age: u64, late: u64, expect: RangeInclusive<u64>) {
     let (_, live, _, counts) = stage();
@@ -40,7 +41,7 @@ fn check_joins(name: &str, replay_age: u64, late: u64, expect: RangeInclusive<u6
             due.retain(|due| *due > now);
             sequence += 1;
             let mut raw = packet(sequence as u16, is_keyframe).to_vec();
-            // Each picture has its own time, by which one is told from the next.
+            // Frames are distinguished by their timestamps.
             raw[4..8].copy_from_slice(&(now as u32 * 90).to_be_bytes());
             stage.push(&live, &track, sequence, raw.into());
         }
@@ -57,7 +58,7 @@ fn check_joins(name: &str, replay_age: u64, late: u64, expect: RangeInclusive<u6
 
 #[test]
 fn ten_thousand_joins_in_a_minute_are_at_most_one_ask_a_second() {
-    // A minute has 60 gaps, and so 61 ends of gaps.
+    // A minute holds 60 intervals, so at most 61 requests.
     check_joins("each keyframe serves for two seconds", 2_000, 300, 20..=30);
     check_joins("none serves who comes later", 0, 300, 55..=61);
     check_joins("the next ask is due before the keyframe comes", 0, 1_500, 55..=61);
@@ -104,7 +105,7 @@ fn one_copy_per_node_below_and_none_of_what_came_twice() {
     stage.push(&live, &track, 5, Bytes::from_static(b"no RTP"));
     assert_eq!(counts.copies.load(Ordering::Relaxed), 4);
     assert_eq!(track.packets.load(Ordering::Relaxed), 4);
-    // One of them doesn't want this track any more.
+    // One child unsubscribes from this track.
     stage.want(7, Tracks::asked(0b10));
     stage.push(&live, &track, 5, packet(5, false));
     assert_eq!(counts.copies.load(Ordering::Relaxed), 5);
@@ -131,7 +132,7 @@ fn of_a_pictures_layers_the_lowest_is_needed_and_those_that_somebody_has() {
     assert_eq!(needed(), 0b1101);
     drop(second);
     assert_eq!(needed(), 0b0101);
-    // What a node below wants is asked for on its behalf.
+    // A child's tracks are requested on its behalf.
     stage.demand(|demand| demand.lease(7, 1_000, 1));
     stage.want(7, Tracks::asked(0b0010));
     assert_eq!(needed(), 0b0111);

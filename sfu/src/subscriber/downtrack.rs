@@ -1,15 +1,14 @@
-//! A leg: one medium on its way to one viewer, with its place in a track's ring.
+//! `DownTrack`: forwards one audio or video track to one viewer, following a cursor in the track's ring buffer.
 //!
-//! A leg starts with the newest picture group if the ring has a fresh one, else with the next keyframe, which it asks
-//! for. It follows the ring by `cursor`; holes are skipped and remembered, and sent when they are filled. When the stage's
-//! stream changes (another publisher, a relay's new parent with a new stream), the leg is spliced: the viewer's
-//! decoder sees unbroken numbers.
+//! Video starts from the cached GOP if it is recent, and otherwise from the next keyframe, which is requested. Missing
+//! packets are skipped, remembered and sent when they arrive. When the hub's stream changes, sequence numbers and
+//! timestamps are rewritten so that the viewer's decoder sees one continuous stream.
 //!
-//! Where the seller sends its picture in several sizes, the leg has one of these layers, and perhaps a next one:
+//! With simulcast, a downtrack has a current layer and may have a target layer:
 //!
 //! ```text
-//!   current   P P P P P P |                   it goes on until the next has a whole keyframe, and ends with a whole picture
-//!   next      . . . . . . | K P P P           followed from its keyframe on; numbers, times and picture numbers go on
+//!   current   P P P P P P |              continues until the target has a complete keyframe, and ends on a frame boundary
+//!   target    . . . . . . | K P P P      sequence numbers, timestamps and picture ids continue across the switch
 //! ```
 
 use crate::metrics;
@@ -28,38 +27,38 @@ use forward::rtp::Stamp;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A replayed picture's distance from the next, in ticks: a millisecond of 90 kHz.
+/// RTP timestamp step between replayed frames: 1 ms at 90 kHz.
 const REPLAY_STEP: u32 = 90;
-/// Holes that a leg remembers.
+/// Maximum missing packets that a downtrack remembers.
 const HOLES_MAX: usize = 64;
-/// A keyframe with at most so many packets since is taken to go on with, at once, where the leg changes its layer.
+/// A layer switch uses the target's cached GOP, instead of waiting for a keyframe, if it is within these two limits.
 const SEAM_PACKETS: u64 = 64;
 const SEAM_AGE_MS: u64 = 1_000;
-/// Who climbs waits for a keyframe that comes anyway, and asks for one only when the last is older than this: a crowd that
-/// comes bit by bit isn't to cost the seller a keyframe a second.
+/// An upswitch requests a keyframe only if the last one is older than this. Otherwise a steady trickle of new viewers
+/// would cost the publisher a keyframe every second.
 const CLIMB_PATIENCE_MS: u64 = 3_000;
-/// A picture whose end doesn't come for this long isn't waited for.
+/// How long a layer switch waits for the end of the current frame.
 const CUT_OFF: Duration = Duration::from_millis(100);
 
 enum Place {
-    /// No track yet.
+    /// No track is bound.
     Unbound,
-    /// Waits for a keyframe at or after this number.
+    /// Waiting for a keyframe (any packet, for audio) at or after this sequence number.
     Waits(u64),
-    /// Follows: the next number to send.
+    /// Forwarding. Holds the next sequence number to send.
     Follows(u64),
 }
 
-/// The layer that a leg goes on with.
+/// The layer that a downtrack is switching to.
 struct Next {
     track: Followed,
-    /// Its keyframe must be at or after this.
+    /// The keyframe must be at or after this sequence number.
     from: u64,
-    /// It is more than the leg has.
+    /// Whether this is an upswitch.
     higher: bool,
 }
 
-/// See the file's top.
+/// The forwarding state of one track for one viewer.
 pub(crate) struct Leg {
     pub(crate) terms: LegTerms,
     pub(crate) offsets: Offsets,
@@ -67,7 +66,7 @@ pub(crate) struct Leg {
     track: Option<Followed>,
     next: Option<Next>,
     payload_type: u8,
-    /// Payload type of retransmissions, where they have a stream of their own, and its next number with its cycles.
+    /// Payload type of the RTX stream (RFC 4588), if negotiated, and its next extended sequence number.
     again: Option<u8>,
     again_next: u64,
     pub(crate) resends: Resends,
@@ -75,13 +74,13 @@ pub(crate) struct Leg {
     pace: Pace,
     holes: Vec<u64>,
     sent_at: Option<Instant>,
-    /// The newest packet was the last of its picture.
+    /// Whether the last packet sent ended a frame.
     whole: bool,
     pub(crate) packets: u32,
     pub(crate) octets: u32,
 }
 
-/// What a leg sends by.
+/// The parts of a viewer that a downtrack needs in order to send.
 pub(crate) struct Wire<'a> {
     pub(crate) transport: &'a mut dyn ViewerTransport,
     pub(crate) climb: &'a mut Climb,
@@ -111,17 +110,17 @@ impl Leg {
         }
     }
 
-    /// The track that it has.
+    /// The track being forwarded.
     pub(crate) fn track(&self) -> Option<&Arc<Track>> {
         self.track.as_deref()
     }
 
-    /// The track whose keyframe helps the viewer: the one that it goes on with, if there is one.
+    /// The track to request a keyframe for: the target layer during a switch, otherwise the current one.
     pub(crate) fn needs(&self) -> Option<&Arc<Track>> {
         self.next.as_ref().map(|next| &next.track.track).or(self.track())
     }
 
-    /// A lower layer is on its way.
+    /// Whether a switch to a lower layer is pending.
     pub(crate) fn sinks(&self) -> bool {
         self.next.as_ref().is_some_and(|next| !next.higher)
     }
@@ -130,12 +129,12 @@ impl Leg {
         matches!(self.place, Place::Follows(_))
     }
 
-    /// Its stream is over.
+    /// Detaches from a stream that has ended.
     pub(crate) fn unbind(&mut self) {
         (self.track, self.next, self.place) = (None, None, Place::Unbound);
     }
 
-    /// Takes a track. False: the viewer can't take its codec.
+    /// Attaches to a track. Returns false if the viewer did not negotiate its codec.
     pub(crate) fn bind(&mut self, stage: &Arc<Stage>, track: &Arc<Track>, clock: Clock) -> bool {
         let Some((payload_type, again)) = self.terms.payload_types(track.codec, &track.fmtp) else {
             return false;
@@ -159,7 +158,7 @@ impl Leg {
         true
     }
 
-    /// A waiting leg starts if the ring has what it waits for.
+    /// Starts forwarding if the packet that the downtrack is waiting for is in the ring.
     pub(crate) fn start(&mut self, now: Instant) {
         let (Place::Waits(from), Some(track)) = (&self.place, &self.track) else {
             return;
@@ -193,7 +192,7 @@ impl Leg {
         }
     }
 
-    /// Over a seam the leg's time goes on as long as the pause was, in ticks.
+    /// The RTP timestamp step across a splice: the time since the last packet, and at least one frame at 30 fps.
     fn pause(&self, clock_rate: u32, now: Instant) -> u32 {
         let pause = self
             .sent_at
@@ -201,7 +200,7 @@ impl Leg {
         (pause * u64::from(clock_rate) / 1000).max(u64::from(clock_rate) / 30) as u32
     }
 
-    /// The leg is to have this layer, from its next keyframe on. `higher`: than the one that it has.
+    /// Schedules a switch to `track` at its next keyframe. `higher` marks an upswitch.
     pub(crate) fn aim(&mut self, stage: &Arc<Stage>, live: &Live, track: &Arc<Track>, higher: bool, clock: Clock) {
         if self.track().is_some_and(|held| Arc::ptr_eq(held, track)) {
             self.next = None;
@@ -209,7 +208,7 @@ impl Leg {
         }
         let now = clock.ms();
         if self.next.as_ref().is_none_or(|next| !Arc::ptr_eq(&next.track, track)) {
-            // Followed first: of a track that a relay lets go nothing here can be gone on with.
+            // Take the guard before reading the ring: resubscribing on a relay clears the track's stale packets.
             let track = Followed::new(stage, track);
             let from = track.read(|state| {
                 let newest = state.ring.newest().map_or(0, |newest| newest + 1);
@@ -224,7 +223,7 @@ impl Leg {
         }
     }
 
-    /// Goes on with the next layer if its keyframe is here. True: it does, from now on.
+    /// Switches to the target layer if its keyframe has arrived. Returns whether it did.
     fn switch(&mut self, now: Instant) -> bool {
         let late = self.sent_at.is_none_or(|at| now >= at + CUT_OFF);
         let (Some(next), Some(held), true) = (&self.next, &self.track, self.whole || late) else {
@@ -234,7 +233,7 @@ impl Leg {
             let start = state.group.start().filter(|start| *start >= next.from)?;
             let first = state.ring.get(start)?.clone();
             let newest = state.ring.newest()?;
-            // All of it, or the viewer would see nothing while the rest is on its way.
+            // Require the complete keyframe, or the video would freeze until the rest arrives.
             let picture = (start..=newest).map_while(|n| state.ring.get(n));
             let mut picture = picture.take_while(|packet| packet.header.timestamp == first.header.timestamp);
             if !picture.any(|packet| packet.header.marker) {
@@ -248,7 +247,7 @@ impl Leg {
         };
         self.pace = Pace::begin(newest);
         let timestamp = first.header.timestamp;
-        // Both layers' times stand on the seller's one clock.
+        // Both layers map to the publisher's clock, which gives the timestamp offset between them.
         let shift = held.capture.line().zip(next.track.capture.line()).map(|(old, new)| {
             let same = old.rtp(new.at(timestamp));
             self.offsets.timestamp(same).wrapping_sub(timestamp)
@@ -270,7 +269,7 @@ impl Leg {
         true
     }
 
-    /// Sends what is new. True: the leg can't go on without a keyframe.
+    /// Sends new packets. Returns true if the downtrack needs a keyframe to continue.
     pub(crate) fn pump(&mut self, batches: &mut Batches, wire: &mut Wire<'_>, pumped: &mut Pumped) -> bool {
         let waited = !self.is_following();
         self.start(Instant::now());
@@ -293,7 +292,7 @@ impl Leg {
             .first()
             .is_some_and(|(first, _)| *first > cursor + HOLES_MAX as u64)
         {
-            // The ring ran away from us, or a great hole: what comes can't be decoded without a keyframe.
+            // The ring overran the cursor, or the gap is too large. What follows cannot be decoded without a keyframe.
             self.place = Place::Waits(batch.until);
             return true;
         }
@@ -309,12 +308,12 @@ impl Leg {
             self.holes.extend(next..*number);
             next = number + 1;
             pumped.sent += u64::from(self.send(&track, *number, stored, wire));
-            // Padding, by which a seller tries its own way, may stand between two pictures.
+            // The publisher's padding-only probe packets may fall between two frames.
             if !stored.header.payload.is_empty() {
                 self.whole = stored.header.marker;
             }
         }
-        // A replay's packets came long ago; they stayed for the newcomer.
+        // Replayed packets were cached on purpose, so they do not count towards residence time.
         if let (false, Some((_, first))) = (waited || was_past, batch.packets.first()) {
             pumped.oldest = Some(pumped.oldest.map_or(first.at, |oldest| oldest.min(first.at)));
         }
@@ -327,9 +326,8 @@ impl Leg {
         false
     }
 
-    /// The transport-wide number of a packet, where the viewer's way is to be seen: only where there is a choice of layers, and only where
-    /// what goes again has a stream of its own. A packet that went out twice under one number of its stream must be the same to the
-    /// byte, or its encryption would give its key away.
+    /// Assigns a TWCC sequence number, but only for simulcast tracks with RTX. Without RTX, a retransmission reuses its
+    /// SRTP index and must be byte-identical, because nonce reuse would leak the AES-GCM authentication key.
     fn count(&self, track: &Track, bytes: usize, wire: &mut Wire<'_>) -> Option<(u8, u16)> {
         let id = self
             .terms
@@ -365,7 +363,7 @@ impl Leg {
         sent
     }
 
-    /// Sends a packet that went out before: in the stream for that, if the viewer took one.
+    /// Retransmits a packet, on the RTX stream if one was negotiated.
     pub(crate) fn send_again(&mut self, track: &Track, number: u64, stored: &Stored, wire: &mut Wire<'_>) -> bool {
         let Some(payload_type) = self.again else {
             return self.send(track, number, stored, wire);
@@ -393,18 +391,19 @@ impl Leg {
         wire.transport.send_rtp(packet, wire.out)
     }
 
-    /// While the viewer's way is tried: sends packets that it has, until as much went out as the next layer would need.
+    /// During a bandwidth probe, sends duplicate packets on the RTX stream until the probe's rate is reached.
     pub(crate) fn pad(&mut self, wire: &mut Wire<'_>) {
         let (Some(track), Place::Follows(cursor), Some(_)) = (self.track().cloned(), &self.place, self.again) else {
             return;
         };
-        // What isn't counted pays for nothing: a try that the last stream left would never be done.
+        // Without simulcast no packet reduces the probe's budget, so a probe left over from the previous stream would
+        // loop forever.
         if track.layer.is_empty() {
             return;
         }
         let newest = cursor.saturating_sub(1);
         while let Some(room) = wire.climb.owes(wire.clock) {
-            // The largest of the newest few: pictures end with a short one.
+            // Use the largest recent packet, since a frame's last one is short.
             let found = track.read(|state| {
                 let few = (newest.saturating_sub(8)..=newest).filter_map(|n| state.ring.get(n).map(|p| (n, p.clone())));
                 few.max_by_key(|(_, stored)| stored.raw.len())
@@ -418,7 +417,7 @@ impl Leg {
         }
     }
 
-    /// Sends what came late.
+    /// Sends skipped packets that have since arrived.
     fn fill_holes(&mut self, track: &Track, wire: &mut Wire<'_>) {
         if self.holes.is_empty() {
             return;

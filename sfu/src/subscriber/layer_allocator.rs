@@ -1,45 +1,46 @@
-//! A viewer among the layers of a picture: what it asked for, what its way carries, and so which layer it is to have.
+//! Chooses a viewer's simulcast layer from its preference, its TWCC feedback and its worker's load.
 //!
-//! The rules are values of `forward` (`bandwidth`, `layers`); here they meet the viewer's packets and the stage's tracks.
+//! The algorithms are in `forward::bandwidth` and `forward::layers`. This file connects them and paces bandwidth
+//! probes.
 
 use crate::stream::{Clock, Live};
 use forward::bandwidth::{Bandwidth, Sight};
 use forward::feedback::Feedback;
 use forward::layers::{Ladder, Layer, Wish};
 
-/// Of a try's rate, so much may be sent at once, 1/10 s (packets leave when others come in, a picture at a time), and so much too much
-/// is remembered, 1/5 s.
+/// Limits of the probe's token bucket, as fractions of a second at the probe rate. It may burst 1/10 s, because sending
+/// happens once per frame, and it remembers up to 1/5 s of excess.
 const AT_ONCE: i64 = 10;
 const AHEAD: i64 = 5;
-/// Bytes that are worth a packet.
+/// Smallest probe budget that is worth a packet.
 const PAD_MIN: i64 = 200;
 
-/// What a viewer asks for at most.
+/// A viewer's upper limit on the simulcast layer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Choice {
-    /// The best that gets through.
+    /// The highest layer that the connection sustains.
     #[default]
     Best,
-    /// Not more rows than it shows: the lowest layer that has as many.
+    /// At most the lowest layer that has this height.
     Rows(u16),
-    /// One layer, by the name that its seller gave it.
+    /// At most the layer with this RID.
     Layer(String),
 }
 
-/// See the file's top.
+/// One viewer's bandwidth estimation and layer selection.
 pub(crate) struct Climb {
     ladder: Ladder,
     bandwidth: Bandwidth,
     pub(crate) choice: Choice,
-    /// Layers that it does without, since its lane has too much to send.
+    /// Layers to drop because the viewer's worker is overloaded.
     pub(crate) spared: u8,
-    /// Bytes that a try still has to send, and until when that is reckoned, µs.
+    /// Token bucket of the current probe, and the time of its last refill.
     owed: i64,
     paid: i64,
 }
 
 impl Climb {
-    /// `hears`: the viewer can give feedback.
+    /// `has_twcc` is whether the viewer negotiated transport-wide congestion feedback.
     pub(crate) fn new(hears: bool) -> Climb {
         Climb {
             ladder: Ladder::new(hears),
@@ -58,19 +59,19 @@ impl Climb {
             Choice::Layer(name) => {
                 let tracks = live.tracks.load();
                 let named = tracks.iter().find(|track| track.layer == *name);
-                // A name that this seller doesn't have is no wish.
+                // An unknown RID sets no limit.
                 named.map_or(Wish::Best, |track| Wish::Track(track.number))
             }
         }
     }
 
-    /// The track that the viewer is to have, `layers` being those of `live`.
+    /// The track that the viewer should receive. `layers` are the active layers of `live`.
     pub(crate) fn aim(&mut self, live: &Live, layers: &[Layer], now: u64) -> Option<u8> {
         let wish = self.wish(live).less(self.spared, layers);
         self.ladder.aim(layers, wish, now)
     }
 
-    /// The viewer tells what came. Gives what that shows, from time to time.
+    /// Processes TWCC feedback. Returns an estimate whenever a sample is complete.
     pub(crate) fn hears(&mut self, feedback: &Feedback) -> Option<Sight> {
         self.bandwidth.heard(feedback.first, &feedback.arrivals)
     }
@@ -79,18 +80,18 @@ impl Climb {
         self.ladder.sight(sight, layers, now);
     }
 
-    /// The viewer has another layer from now on.
+    /// Notes that a layer switch has completed.
     pub(crate) fn landed(&mut self, clock: Clock) {
         self.ladder.landed(clock.ms());
     }
 
-    /// A packet goes out; gives its transport-wide number.
+    /// Records an outgoing packet and returns its TWCC sequence number.
     pub(crate) fn sends(&mut self, bytes: usize, clock: Clock) -> u16 {
         self.owed -= bytes as i64;
         self.bandwidth.send(bytes, clock.us())
     }
 
-    /// Bytes that are to be sent now so that a try sends as much as it should. None: there is no try, or it does.
+    /// Bytes of padding to send now. `None` if no probe is running or it has reached its rate.
     pub(crate) fn owes(&mut self, clock: Clock) -> Option<usize> {
         let now = clock.us();
         let Some(rate) = self.ladder.tries() else {

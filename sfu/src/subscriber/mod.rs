@@ -1,7 +1,7 @@
-//! A viewer: its transport, its stage, and its legs, one for the picture and one for the sound (`leg`).
+//! `Viewer`: one WHEP session, with its transport and up to one audio and one video downtrack.
 //!
-//! Whatever the stage's stream becomes (another publisher's, one with more tracks, none), the viewer follows; which layer of the
-//! picture it has follows from what it asked for and what gets through (`climb`).
+//! A viewer stays attached to its hub while the stream gains tracks, ends or is replaced. `layer_allocator` chooses its
+//! simulcast layer.
 
 mod downtrack;
 pub(crate) mod layer_allocator;
@@ -22,16 +22,16 @@ use forward::resend::{Answer, RTT_UNKNOWN, round_trip};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Retransmissions to one viewer between two reports: a viewer's asks must not multiply its stream.
+/// Maximum retransmissions per viewer and report interval, which limits amplification by NACKs.
 const RETRANSMITS_MAX: u32 = 1_000;
 const REPORT_EVERY: Duration = Duration::from_secs(1);
-/// Seconds from 1900 to 1970.
+/// Seconds from the NTP epoch (1900) to the Unix epoch (1970).
 const NTP_EPOCH: u64 = 2_208_988_800;
 
-/// Packets gathered from rings during one wake: viewers at the same place share them. Kept from wake to wake, for its room.
+/// Packets read from the rings during one wakeup, shared by viewers with the same cursor. Its buffers are reused.
 #[derive(Default)]
 pub(crate) struct Batches {
-    /// The first `used` are of this wake.
+    /// Only the first `used` entries are valid.
     batches: Vec<Batch>,
     used: usize,
 }
@@ -40,13 +40,13 @@ pub(crate) struct Batches {
 pub(crate) struct Batch {
     track: u8,
     from: u64,
-    /// One past the newest.
+    /// One past the newest sequence number.
     pub(crate) until: u64,
     pub(crate) packets: Vec<(u64, Arc<Stored>)>,
 }
 
 impl Batches {
-    /// The wake is served: its packets are let go.
+    /// Releases the packets and keeps the buffers.
     pub(crate) fn clear(&mut self) {
         for batch in &mut self.batches[..self.used] {
             batch.packets.clear();
@@ -83,18 +83,18 @@ impl Batch {
     }
 }
 
-/// What one pump did.
+/// The result of `Viewer::send_pending`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Pumped {
-    /// Packets that went out.
+    /// Packets sent.
     pub(crate) sent: u64,
-    /// When the first of the live ones came in.
+    /// Arrival time of the oldest live packet sent.
     pub(crate) oldest: Option<Instant>,
-    /// There is more of the past to send, a moment later.
+    /// Whether a paced GOP replay has more to send.
     pub(crate) owes: bool,
 }
 
-/// One viewer.
+/// One WHEP session.
 pub(crate) struct Viewer {
     pub(crate) number: u64,
     pub(crate) transport: Box<dyn ViewerTransport>,
@@ -104,15 +104,15 @@ pub(crate) struct Viewer {
     legs: Vec<Leg>,
     climb: Climb,
     retransmits: u32,
-    /// The round trip, as its reports tell it, ms.
+    /// Round-trip time from the viewer's receiver reports.
     rtt: u64,
     reported: Instant,
-    /// Where its picture is, for its page.
+    /// Shared with `Media::capture_info`.
     pub(crate) shown: Arc<Shown>,
 }
 
-/// A viewer counts as demand from its offer on, so that a relay asks its parent while the handshake runs; and until it
-/// is dropped, whatever the way.
+/// Counts a viewer towards its hub's demand until dropped. It is created with the offer, so that a relay subscribes to
+/// its parent during the handshake.
 pub(crate) struct Presence {
     stage: Arc<Stage>,
 }
@@ -160,12 +160,12 @@ impl Viewer {
         &self.presence.stage
     }
 
-    /// The handshake is through.
+    /// Records the completion of the handshake.
     pub(crate) fn opened(&self) {
         metrics::joined(self.since.elapsed());
     }
 
-    /// Follows the stage's stream: a change of it, or a track that showed itself.
+    /// Binds the downtracks after the hub's stream has changed or gained a track.
     fn follow(&mut self, clock: Clock) {
         let live = self.presence.stage.live.load_full();
         let same = match (&self.live, &live) {
@@ -206,7 +206,7 @@ impl Viewer {
         }
     }
 
-    /// Sends what is new.
+    /// Queues new packets of every downtrack.
     pub(crate) fn pump(&mut self, clock: Clock, batches: &mut Batches, out: &mut Outbox) -> Pumped {
         self.follow(clock);
         let Viewer {
@@ -239,18 +239,17 @@ impl Viewer {
         pumped
     }
 
-    /// Asks for another layer of the picture, where there are several.
     pub(crate) fn choose(&mut self, choice: Choice, clock: Clock) {
         self.climb.choice = choice;
         self.look(clock);
     }
 
-    /// The viewer tells which packets came, and when.
+    /// Updates the bandwidth estimate and reconsiders the layer.
     pub(crate) fn hears(&mut self, feedback: &Feedback, clock: Clock) {
         let Some(sight) = self.climb.hears(feedback) else {
             return;
         };
-        // On its way down already: what is too much is what it still gets.
+        // While a downswitch is pending, overuse is caused by the old layer and must not trigger another one.
         let sinks = sight.strained && self.legs.iter().any(Leg::sinks);
         let layers = self.layers(clock);
         if !sinks {
@@ -259,12 +258,12 @@ impl Viewer {
         self.seek(&layers, clock);
     }
 
-    /// The viewer does without so many layers: its lane has too much to send.
+    /// Sets the number of layers to drop because the worker is overloaded.
     pub(crate) fn spare(&mut self, layers: u8) {
         self.climb.spared = layers;
     }
 
-    /// Finds out which layer the viewer is to have, and goes for it.
+    /// Selects the viewer's layer and starts switching to it.
     pub(crate) fn look(&mut self, clock: Clock) {
         self.seek(&self.layers(clock), clock);
     }
@@ -285,13 +284,14 @@ impl Viewer {
         let aim = self.climb.aim(live, layers, clock.ms());
         if let Some(track) = aim.and_then(|number| live.track(number)) {
             let place = |number| layers.iter().position(|layer| layer.track == number);
-            // What is gone is lower than nothing: its viewer waits for a picture.
+            // Leaving an inactive layer is not an upswitch: the viewer has no video, so the keyframe is requested at
+            // once.
             let higher = place(held.number).is_some_and(|held| place(track.number) > Some(held));
             leg.aim(&self.presence.stage, live, &track, higher, clock);
         }
     }
 
-    /// Answers a NACK from the shared ring.
+    /// Serves a NACK from the shared ring.
     pub(crate) fn retransmit(&mut self, ssrc: u32, numbers: &[u16], clock: Clock, out: &mut Outbox) {
         let Viewer {
             legs,
@@ -338,7 +338,7 @@ impl Viewer {
         metrics::retransmitted(Way::Viewer, sent);
     }
 
-    /// The viewer reports on a stream of ours: by that the round trip is known.
+    /// Updates the round-trip time from a reception report block (RFC 3550, section 6.4.1).
     pub(crate) fn heard(&mut self, ssrc: u32, last: u32, held: u32) {
         let ours = self.legs.iter().any(|leg| leg.terms.ssrc == ssrc);
         if let (true, Some(now)) = (ours, ntp_now())
@@ -348,7 +348,7 @@ impl Viewer {
         }
     }
 
-    /// The viewer's decoder needs a keyframe.
+    /// Handles a PLI or FIR.
     pub(crate) fn ask_keyframe(&self, ssrc: u32) {
         let leg = self.legs.iter().find(|leg| leg.terms.ssrc == ssrc);
         if let (Some(live), Some(track)) = (&self.live, leg.and_then(Leg::needs)) {
@@ -356,8 +356,8 @@ impl Viewer {
         }
     }
 
-    /// Sends reports when they are due: by them the viewer's player aligns sound and picture. A report names the RTP time of
-    /// what is captured at that moment, not of what has come: a track that is held up on the way is late, and no less in step.
+    /// Sends sender reports when they are due. Players use them for lip sync. A report carries the RTP timestamp being
+    /// captured now, not the latest one received, so that a track delayed upstream stays in sync.
     pub(crate) fn report(&mut self, now: Instant, clock: Clock, out: &mut Outbox) {
         if now < self.reported + REPORT_EVERY {
             return;
@@ -384,7 +384,7 @@ impl Viewer {
     }
 }
 
-/// The wall's time as NTP has it, 32.32.
+/// Wall-clock time as a 32.32 NTP timestamp.
 fn ntp_now() -> Option<u64> {
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).ok()?;
     Some(((wall.as_secs() + NTP_EPOCH) << 32) | ((u64::from(wall.subsec_nanos()) << 32) / 1_000_000_000))

@@ -1,23 +1,22 @@
-//! RTCP as the viewer's leg needs it (RFC 3550, RFC 4585, RFC 5104): what a viewer asks for, read; sender reports, written.
+//! Parses a viewer's RTCP feedback and writes sender reports (RFC 3550, RFC 4585, RFC 5104).
 //!
-//! Transport-wide feedback has rules of its own (`forward::feedback`).
-//!
-//! A malformed part ends the reading of its compound packet; what came before it counts.
+//! `forward::feedback` parses the body of TWCC feedback. Parsing stops at the first malformed part of a compound
+//! packet, and keeps the parts before it.
 
 use forward::feedback::Feedback;
 
-/// What a viewer asks for.
+/// One RTCP message from a viewer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Ask {
-    /// These numbers of this SSRC again.
+    /// Generic NACK.
     Nack { ssrc: u32, numbers: Vec<u16> },
-    /// A picture that needs no other.
+    /// PLI or FIR.
     Keyframe { ssrc: u32 },
-    /// What a reception report says of a sender report of ours: the middle of its NTP time, and for how long it was held, 1/65536 s.
+    /// A reception report block. `lsr` and `dlsr` are the last sender report's time and the delay since, in 1/65536 s.
     Heard { ssrc: u32, last: u32, held: u32 },
-    /// Which counted packets came, and when.
+    /// Transport-wide congestion control feedback.
     Came(Feedback),
-    /// It leaves.
+    /// The viewer is leaving.
     Bye,
 }
 
@@ -44,7 +43,7 @@ fn nack(body: &[u8]) -> Option<Ask> {
     Some(Ask::Nack { ssrc, numbers })
 }
 
-/// The reports on our streams that lie in a packet from byte `at` on.
+/// Parses the reception report blocks that start at offset `at`.
 fn heard(body: &[u8], at: usize, asks: &mut Vec<Ask>) {
     let blocks = body.get(at..).unwrap_or(&[]).chunks_exact(24);
     for block in blocks.take(usize::from(body[0] & 0x1f)) {
@@ -54,7 +53,7 @@ fn heard(body: &[u8], at: usize, asks: &mut Vec<Ask>) {
     }
 }
 
-/// Reads a compound packet.
+/// Parses a compound packet.
 pub(crate) fn read(mut bytes: &[u8]) -> Vec<Ask> {
     let mut asks = Vec::new();
     while bytes.len() >= 8 && bytes[0] >> 6 == 2 {
@@ -69,7 +68,7 @@ pub(crate) fn read(mut bytes: &[u8]) -> Vec<Ask> {
             (205, 1) => nack(body),
             (205, 15) => body.get(12..).and_then(Feedback::parse).map(Ask::Came),
             (206, 1) => u32_at(body, 8).map(|ssrc| Ask::Keyframe { ssrc }),
-            // A full intra request names its target in the first entry.
+            // A FIR names its target SSRC in the first FCI entry.
             (206, 4) => u32_at(body, 12).map(|ssrc| Ask::Keyframe { ssrc }),
             (203, _) => Some(Ask::Bye),
             _ => None,
@@ -80,19 +79,19 @@ pub(crate) fn read(mut bytes: &[u8]) -> Vec<Ask> {
     asks
 }
 
-/// What a sender report says.
+/// The fields of a sender report.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Report {
     pub(crate) ssrc: u32,
-    /// NTP time, 32.32.
+    /// 32.32 NTP timestamp.
     pub(crate) ntp: u64,
-    /// The leg's timestamp at that time.
+    /// The downtrack's RTP timestamp at that time.
     pub(crate) timestamp: u32,
     pub(crate) packets: u32,
     pub(crate) octets: u32,
 }
 
-/// A sender report with its source description.
+/// Encodes a compound packet: a sender report and an SDES CNAME.
 pub(crate) fn sender_report(report: Report) -> Vec<u8> {
     const CNAME: &[u8] = b"rushroom";
     let mut out = vec![0x80, 200, 0, 6];
@@ -105,7 +104,7 @@ pub(crate) fn sender_report(report: Report) -> Vec<u8> {
     out.extend_from_slice(&report.ssrc.to_be_bytes());
     out.extend_from_slice(&[1, CNAME.len() as u8]);
     out.extend_from_slice(CNAME);
-    // The list ends with a zero, padded to a word.
+    // A zero ends the item list, padded to 32 bits.
     out.extend_from_slice(&[0, 0]);
     out
 }
@@ -158,7 +157,7 @@ mod tests {
 
     #[test]
     fn another_implementations_feedback_is_read() {
-        // First 65,535, three packets: the first and the last came, 1 ms and 2.5 ms after 64 ms.
+        // Three packets from 65,535. The first and the last arrived 1 ms and 2.5 ms after the reference time of 64 ms.
         let chunk = PacketStatusChunk::StatusVectorChunk(StatusVectorChunk {
             type_tcc: StatusChunkTypeTcc::StatusVectorChunk,
             symbol_size: SymbolSizeTypeTcc::OneBit,

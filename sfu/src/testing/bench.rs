@@ -1,11 +1,12 @@
-//! The packet path by itself: pictures that are here already, to viewers whose sockets nobody reads.
+//! Benchmark of the send path: cached frames are sent to viewers whose sockets are never read.
 //!
 //! ```text
-//!   stage.push, packet by packet --> ring --(all threads at once)--> each viewer: rewrite, seal, one call into the kernel
+//!   hub.push per packet --> ring --(all threads at once)--> per viewer: rewrite, encrypt, one system call
 //! ```
 //!
-//! It is what a lane does when it is called, without its queue. Threads share what lanes share: the stage, the ring, the
-//! socket. All begin a picture together and the slowest ends it, so what is measured is a picture's way to everybody.
+//! This is a worker's response to a wakeup, without its queue. The threads share the hub, ring and socket, as workers
+//! do. They start each frame together and the slowest ends it, so the result is the time to deliver a frame to all
+//! viewers.
 
 use crate::MediaError;
 use crate::net::send_batch::{Exit, Outbox};
@@ -17,34 +18,34 @@ use std::net::{Ipv4Addr, UdpSocket};
 use std::sync::{Arc, Barrier};
 use std::time::{Duration, Instant};
 
-/// Bytes of a packet: a browser's.
+/// A typical packet size from a browser.
 const PACKET: usize = 1_180;
-/// The first pictures make room for all others, and fill the sockets that nobody reads.
+/// Unmeasured frames that grow the buffers and fill the receiving sockets.
 const WARM: u64 = 60;
 
-/// What is sent, and by whom.
+/// Parameters of one benchmark run.
 #[derive(Clone, Copy, Debug)]
 pub struct Show {
-    /// Threads that send.
+    /// Sending threads.
     pub threads: usize,
-    /// Viewers, spread evenly over them.
+    /// Viewers, spread evenly over the threads.
     pub viewers: usize,
-    /// Packets of a picture.
+    /// Packets per frame.
     pub packets: u64,
-    /// Pictures that are measured.
+    /// Frames to measure.
     pub pictures: u64,
 }
 
-/// Packets that were sent, and the time that it took.
+/// The result of one benchmark run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sent {
-    /// To all viewers.
+    /// Packets sent to all viewers.
     pub packets: u64,
-    /// From the moment at which a picture was here to its last packet's leaving, summed.
+    /// Sum over all frames of the time from cached to fully sent.
     pub took: Duration,
 }
 
-/// Sends a show. Errors: no socket, no certificate.
+/// Runs the benchmark. Fails if a socket or the certificate cannot be created.
 pub fn send(show: &Show) -> Result<Sent, MediaError> {
     let unavailable = |error: std::io::Error| MediaError::Unavailable(error.to_string());
     let (stage, live, track, _) = stage();
@@ -93,7 +94,7 @@ pub fn send(show: &Show) -> Result<Sent, MediaError> {
                     packet_of(number as u16, number == 0, last, PACKET),
                 );
             }
-            // Before the barrier: behind it this thread may have to wait for a core that a lane has already.
+            // Read the clock before the barrier: after it, this thread may have to wait for a core.
             let began = Instant::now();
             begins.wait();
             ends.wait();

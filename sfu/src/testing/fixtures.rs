@@ -1,4 +1,4 @@
-//! What tests and benches set up: a stage without sockets, and viewers whose handshakes are through.
+//! Fixtures for tests and benchmarks: a hub without sockets, and viewers that are already connected.
 
 #![allow(clippy::unwrap_used)]
 
@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-/// Counts what reaches the seller, and the copies that go down.
+/// Counts keyframe requests and the copies sent to child relays.
 #[derive(Default)]
 pub(crate) struct Counts {
     pub(crate) asks: AtomicU64,
@@ -37,13 +37,13 @@ impl Children for Counts {
     }
 }
 
-/// A short packet of a VP8 picture.
+/// A short VP8 packet.
 #[cfg(test)]
 pub(crate) fn packet(sequence: u16, keyframe: bool) -> Bytes {
     packet_of(sequence, keyframe, false, 14)
 }
 
-/// One of so many bytes, perhaps the last of its picture.
+/// A VP8 packet of `length` bytes. `last` sets the marker bit.
 pub(crate) fn packet_of(sequence: u16, keyframe: bool, last: bool, length: usize) -> Bytes {
     let marker = u8::from(last) << 7;
     let mut raw = vec![
@@ -67,12 +67,12 @@ pub(crate) fn packet_of(sequence: u16, keyframe: bool, last: bool, length: usize
     Bytes::from(raw)
 }
 
-/// A stage with a stream of one track.
+/// A hub with a live stream of one video track.
 pub(crate) fn stage() -> (Arc<Stage>, Arc<Live>, Arc<Track>, Arc<Counts>) {
     stage_of("")
 }
 
-/// With a track that is this layer of several.
+/// Like `hub`, with the track marked as the simulcast layer `layer`.
 pub(crate) fn stage_of(layer: &str) -> (Arc<Stage>, Arc<Live>, Arc<Track>, Arc<Counts>) {
     let counts = Arc::new(Counts::default());
     let clock = Clock(Instant::now());
@@ -99,7 +99,7 @@ pub(crate) fn stage_of(layer: &str) -> (Arc<Stage>, Arc<Live>, Arc<Track>, Arc<C
     (stage, live, track, counts)
 }
 
-/// A viewer's offer, as Chromium makes it, cut to what matters.
+/// A viewer's offer from Chromium, reduced to the relevant lines.
 pub(crate) fn offer() -> String {
     let print = ["AB"; 32].join(":");
     format!(
@@ -114,7 +114,7 @@ pub(crate) fn offer() -> String {
     )
 }
 
-/// A viewer whose handshake is through, at this address.
+/// A connected viewer at the address `to`.
 pub(crate) fn viewer(number: u64, stage: &Arc<Stage>, identity: &Arc<Identity>, to: SocketAddr) -> Viewer {
     let doors = Doors {
         udp: vec![to],

@@ -1,11 +1,10 @@
-//! Rubbish: every parser of ours gets messages that are nearly right, with bytes changed, cut off, repeated.
+//! Mutation fuzzing of the crate's parsers.
 //!
 //! ```text
-//!   a valid message --> a few edits --> parser --> no panic, nothing read that isn't there, no more work than bytes
+//!   valid message --> a few mutations --> parser --> no panic, no out-of-bounds read, work bounded by the input size
 //! ```
 //!
-//! Random bytes alone would end at the first check of most parsers. What a node does when such things come to its ports is
-//! `tests/rubbish.rs`.
+//! Purely random bytes would fail most parsers' first check. `tests/malformed.rs` sends such input to a running node.
 
 #![allow(clippy::unwrap_used)]
 
@@ -27,11 +26,11 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use std::sync::LazyLock;
 
-/// One thing that happens to a message.
+/// One mutation of a message.
 #[derive(Clone, Debug)]
 enum Edit {
     Change(Index, u8),
-    /// A length field that lies, as a rule.
+    /// Overwrites 16 bits, usually to corrupt a length field.
     Word(Index, u16),
     Cut(Index),
     Remove(Index, usize),
@@ -78,7 +77,7 @@ fn edit() -> impl Strategy<Value = Edit> {
     ]
 }
 
-/// One of these messages, nearly.
+/// One of `messages`, with one to four mutations.
 fn nearly(messages: Vec<Vec<u8>>) -> impl Strategy<Value = Vec<u8>> {
     (select(messages), prop::collection::vec(edit(), 1..5)).prop_map(|(mut bytes, edits)| {
         edits.iter().for_each(|edit| edit.apply(&mut bytes));
@@ -101,7 +100,7 @@ static ANSWER: LazyLock<Vec<u8>> = LazyLock::new(|| {
         .answer(from, &agent("theirs").password)
 });
 
-/// What is signed of a STUN message: all before its integrity, but for the length.
+/// The signed part of a STUN message, without its length field.
 fn signed(bytes: &[u8]) -> Vec<u8> {
     let end = bytes.len() - 8 - 24;
     [&bytes[..2], &bytes[4..end]].concat()
@@ -145,7 +144,7 @@ fn packets() -> Vec<Vec<u8>> {
     vec![with(&one_byte), with(&two_byte), padded, sources, plain]
 }
 
-/// Payloads that start a keyframe, of each codec, with all that can lead them.
+/// Keyframe payloads of each codec, with all optional descriptor fields.
 fn payloads() -> Vec<Vec<u8>> {
     vec![
         vec![0x90, 0xf0, 0x81, 1, 2, 3, 0x10, 2, 0, 0x9d, 1, 0x2a],
@@ -201,7 +200,7 @@ fn offers() -> Vec<Vec<u8>> {
     vec![offer().into(), obs.into(), (offer() + &extension).into()]
 }
 
-/// Reads TCP frames out of these bytes until one isn't whole.
+/// Reads RFC 4571 frames up to the first incomplete one.
 fn unframe(mut bytes: &[u8]) -> Vec<Vec<u8>> {
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(async {
@@ -234,7 +233,7 @@ proptest! {
         let asks = rtcp::read(&bytes);
         let numbers = |ask: &Ask| if let Ask::Nack { numbers, .. } = ask { numbers.len() } else { 1 };
         let sum: usize = asks.iter().map(numbers).sum();
-        // Four bytes ask for 17 packets at most.
+        // A four-byte NACK entry covers at most 17 packets.
         prop_assert!(sum <= bytes.len() / 4 * 17, "{} of {} bytes", sum, bytes.len());
     }
 
@@ -280,7 +279,7 @@ proptest! {
             let (ufrag, password, fingerprint) = ("ours", "9876543210987654321098", "AA:BB");
             let ours = Ours { ufrag, password, fingerprint, doors: &doors, ssrcs: Ssrcs::from(8), wanted: None };
             if let Ok((sdp, _)) = subscriber_answer::answer(&offer, &ours, true) {
-                // What we repeat of the offer adds no lines of its own.
+                // Text copied from the offer must not inject lines.
                 let whole = |line: &str| line.as_bytes().get(1) == Some(&b'=') && !line.contains(char::is_control);
                 prop_assert!(sdp.split_terminator("\r\n").all(whole), "{}", sdp);
                 prop_assert_eq!(sdp.matches("\r\nm=").count(), offer.sections.len());

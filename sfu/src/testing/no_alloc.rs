@@ -1,7 +1,6 @@
-//! In steady state nothing is allocated for a packet on its way to a viewer: from the ring, through rewriting and sealing,
-//! into the kernel.
+//! Checks that the send path allocates nothing in steady state, from the ring through rewriting and SRTP to the socket.
 //!
-//! The counter counts this thread's allocations only, so other tests don't disturb it.
+//! Only the current thread's allocations are counted, so parallel tests do not interfere.
 
 #![allow(clippy::unwrap_used)]
 
@@ -23,7 +22,7 @@ fn the_counter_counts() {
 #[test]
 fn a_forwarded_packet_allocates_nothing() {
     check("");
-    // One layer of several: each packet is counted, too.
+    // A simulcast layer also gets TWCC sequence numbers.
     check("q");
 }
 
@@ -33,7 +32,7 @@ fn check(layer: &str) {
     let identity = Arc::new(Identity::generate().unwrap());
     let theirs = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let ours = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    // What finds no room at the other end is dropped there: nobody reads it.
+    // The receiver is never read, so it drops packets once its buffer is full.
     ours.set_nonblocking(true).unwrap();
     let exit = Exit::new(ours).unwrap();
     let to = theirs.local_addr().unwrap();
@@ -53,7 +52,7 @@ fn check(layer: &str) {
             }
             batches.clear();
         });
-        // The first picture makes the room that all others use.
+        // The first frame grows the buffers.
         if picture > 0 {
             allocated += counted.count_total;
         }

@@ -1,12 +1,11 @@
-//! How much DTLS a peer may send: a handshake, its repetitions, an alert.
+//! Limits the DTLS bytes and handshake fragments that a peer may send.
 //!
-//! The library joins a message's fragments by calling itself once for each, and keeps what belongs to a later part of the handshake
-//! until that comes. Neither has a bound that a thread's stack or a node's memory could rely on: some 60,000 fragments without
-//! content ended the process. So each connection has a ration, which a handshake over a bad line needs a small part of; what comes
-//! beyond it is never read.
+//! `rtc::dtls` reassembles fragments recursively and buffers out-of-order handshake messages, both without a limit.
+//! About 60,000 empty fragments overflow the stack. Each connection therefore has a budget, far above what a handshake
+//! over a lossy link needs, and DTLS beyond it is discarded unread.
 //!
-//! Viewers' datagrams are counted where they come in (`viewer::lean`). A seller's connection reads its own socket: `Rationed` stands
-//! between the two.
+//! `ice_lite` applies the budget to viewers. A publisher's peer connection reads its own socket, so `BudgetedRuntime`
+//! wraps that socket.
 
 use parking_lot::Mutex;
 use quinn_udp::{RecvMeta, Transmit};
@@ -21,16 +20,16 @@ use webrtc::runtime::{
     AsyncInterval, AsyncTcpListener, AsyncTcpStream, AsyncUdpSocket, JoinHandle, Runtime, TokioRuntime,
 };
 
-/// Bytes of DTLS. A handshake takes some 4,000, and each repetition of a flight less.
+/// A handshake takes about 4,000 bytes, and each retransmitted flight less.
 const BYTES_MAX: usize = 65_536;
-/// Fragments of messages. A handshake has some ten.
+/// A handshake has about ten fragments.
 const FRAGMENTS_MAX: usize = 512;
-/// A record's head, and a fragment's.
+/// Lengths of the DTLS record header and the handshake fragment header.
 const RECORD: usize = 13;
 const FRAGMENT: usize = 12;
 const HANDSHAKE: u8 = 22;
 
-/// What a connection has used up.
+/// What one connection has used of its budget.
 #[derive(Debug, Default)]
 pub(crate) struct Ration {
     bytes: usize,
@@ -38,7 +37,7 @@ pub(crate) struct Ration {
 }
 
 impl Ration {
-    /// Whether a datagram of DTLS may be read.
+    /// Charges a DTLS datagram to the budget. Returns whether it may be processed.
     pub(crate) fn lets(&mut self, datagram: &[u8]) -> bool {
         self.bytes = self.bytes.saturating_add(datagram.len());
         let mut rest = datagram;
@@ -47,7 +46,7 @@ impl Ration {
             let (record, next) = more.split_at(length);
             if head[0] == HANDSHAKE {
                 let is_plain = head[3..5] == [0, 0];
-                // What is encrypted can't be counted yet: as many as there is room for.
+                // Encrypted fragments cannot be counted, so assume as many as fit.
                 let count = if is_plain { fragments(record) } else { length / FRAGMENT };
                 self.fragments = self.fragments.saturating_add(count);
             }
@@ -57,7 +56,7 @@ impl Ration {
     }
 }
 
-/// Fragments in a record, as the library counts them: each is followed by as many bytes as its whole message says to have.
+/// Counts a record's fragments as the library does: it skips the whole message's length after each header.
 fn fragments(mut record: &[u8]) -> usize {
     let mut count = 0;
     while let Some((head, rest)) = record.split_first_chunk::<FRAGMENT>() {
@@ -68,7 +67,7 @@ fn fragments(mut record: &[u8]) -> usize {
     count
 }
 
-/// Tokio, whose UDP sockets give out no more DTLS than the ration.
+/// The Tokio runtime, with a DTLS budget on each UDP socket.
 #[derive(Debug)]
 pub(crate) struct Rationed;
 
@@ -99,7 +98,7 @@ impl AsyncUdpSocket for Socket {
                 let filled = buffer.get_mut(..meta.len).unwrap_or_default();
                 for datagram in filled.chunks_mut(meta.stride.max(1)) {
                     if matches!(datagram.first(), Some(20..=63)) && !self.ration.lock().lets(datagram) {
-                        // A first byte that is no protocol's: whoever reads it throws it away.
+                        // No protocol starts with this byte (RFC 7983), so the demultiplexer discards the datagram.
                         datagram[0] = 0xff;
                     }
                 }
@@ -175,7 +174,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// A record of the handshake: `epoch` 0 is in clear; fragments of messages with so many bytes.
+    /// A handshake record with fragments of the given lengths. Epoch 0 is plaintext.
     fn record(epoch: u8, fragments: &[usize]) -> Vec<u8> {
         let mut body = Vec::new();
         for length in fragments {
@@ -189,7 +188,7 @@ mod tests {
         record
     }
 
-    /// How many of these datagrams are read.
+    /// Asserts how many copies of `datagram` the budget allows.
     #[track_caller]
     fn check(datagram: &[u8], expect: usize) {
         let mut ration = Ration::default();

@@ -1,12 +1,12 @@
-//! The lean viewer: ICE-lite, DTLS and SRTP, and nothing between the shared ring and the wire.
+//! The viewer transport: ICE-lite (RFC 8445), DTLS and SRTP, writing straight from the shared ring to the send batch.
 //!
 //! ```text
-//!   STUN check --> authentic? --> answered at once, the address is the peer's --> DTLS (we start) --> SRTP keys
+//!   authenticated STUN check --> immediate response, path selected --> DTLS (normally as the client) --> SRTP keys
 //! ```
 //!
-//! Why not a whole peer connection per viewer: its interceptor chain keeps a ring per viewer and costs more than the
-//! encryption, its ICE leaves the first nominating check unanswered for half a second, and inbound NACKs don't reach
-//! the caller. What is used here are the same family's parts (`rtc::dtls`, `rtc::srtp`), which do only what they say.
+//! A full peer connection per viewer does not suit an SFU. Its interceptor chain keeps a packet cache per viewer and
+//! costs more than the encryption, its ICE agent delays the first nomination by half a second, and it hides incoming
+//! NACKs from the caller. This transport uses only that library's `rtc::dtls` and `rtc::srtp`.
 
 use super::path_validation::Way;
 use super::srtp::Gcm;
@@ -36,18 +36,18 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// DTLS speaks to this stand-in; ICE decides where its datagrams go.
+/// Placeholder address for the DTLS endpoint. ICE decides the real destination.
 const TUNNEL: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 9);
-/// A flight that isn't answered is sent again after this. The peer may not be ready for our first one yet.
+/// DTLS retransmission interval. It is short because the peer may not be ready for the first flight.
 const FLIGHT: Duration = Duration::from_millis(100);
-/// Decrypted RTCP packets that may wait for the lane.
+/// Maximum decrypted RTCP packets queued for the worker.
 const RTCP_MAX: usize = 32;
 
-/// This node's certificate for all its viewers, and what is needed to use it.
+/// The DTLS certificate that this node presents to all viewers.
 pub(crate) struct Identity {
     provider: Arc<dyn RTCCryptoProvider>,
     certificate: Certificate,
-    /// `AB:CD:…`, SHA-256.
+    /// SHA-256 in SDP notation (`AB:CD:…`).
     pub(crate) fingerprint: String,
 }
 
@@ -56,7 +56,7 @@ fn unavailable(error: impl std::fmt::Display) -> MediaError {
 }
 
 impl Identity {
-    /// Makes a fresh one: media certificates live as long as the process.
+    /// Generates a self-signed certificate, which lasts for the life of the process.
     pub(crate) fn generate() -> Result<Identity, MediaError> {
         let provider = rtc::crypto::default_provider().map_err(unavailable)?;
         let certificate =
@@ -84,7 +84,7 @@ impl Identity {
                 SrtpProtectionProfile::Srtp_Aes128_Cm_Hmac_Sha1_80,
             ])
             .with_client_auth(ClientAuthType::RequireAnyClientCert)
-            // Certificates are self-signed: the fingerprint of the offer, checked below, is what authenticates.
+            // Certificates are self-signed. The peer is authenticated by the fingerprint in its offer, checked below.
             .with_insecure_skip_verify(true)
             .with_verify_peer_certificate(Some(Arc::new(move |certificates: &[Vec<u8>], _: &[_]| {
                 let first = certificates.first().ok_or(Error::ErrNonCertificate)?;
@@ -104,7 +104,7 @@ impl Identity {
 }
 
 struct Keys {
-    /// RTP by AES-GCM; absent: the older profile, by `send`.
+    /// In-place RTP protection for AES-GCM profiles. `None` for AES-CM, which uses `send`.
     gcm: Option<Gcm>,
     send: Context,
     receive: Context,
@@ -126,8 +126,8 @@ fn keys(state: &State, provider: &Arc<dyn RTCCryptoProvider>) -> Result<Keys, Er
     Keys::new(&config, provider)
 }
 
-/// Which feedback came already. Not the library's `srtcp_replay_protection`: that one begins at the first number that it is shown, be
-/// it a forger's, and then takes nothing of what the viewer sends.
+/// SRTCP replay detection. The library's `srtcp_replay_protection` starts its window at the first index it sees, even a
+/// forged one, and then rejects the viewer's real packets.
 fn seen_feedback() -> ContextOption {
     const NUMBER_MAX: u64 = 0x7fff_ffff;
     Box::new(|| Box::new(SlidingWindowDetector::new(64, NUMBER_MAX)))
@@ -158,7 +158,7 @@ impl Keys {
     }
 }
 
-/// `length` characters that nobody guesses.
+/// A random string of `length` ICE characters (RFC 8839).
 pub(crate) fn secret(length: usize) -> String {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     (0..length)
@@ -166,12 +166,12 @@ pub(crate) fn secret(length: usize) -> String {
         .collect()
 }
 
-/// A viewer's transport.
+/// One viewer's ICE, DTLS and SRTP state.
 pub(crate) struct LeanViewer {
     identity: Arc<Identity>,
     ours: Agent,
     theirs: Agent,
-    /// Our password before a restart, until the peer has chosen a pair by the new one.
+    /// The local password from before an ICE restart. It stays valid until the peer nominates a pair with the new one.
     password_before: Option<String>,
     client: bool,
     handshake: Option<Arc<HandshakeConfig>>,
@@ -185,7 +185,7 @@ pub(crate) struct LeanViewer {
 }
 
 impl LeanViewer {
-    /// For an offer with this fingerprint.
+    /// `fingerprint` is the certificate digest from the viewer's offer, and `client` is this side's DTLS role.
     pub(crate) fn new(
         identity: Arc<Identity>,
         (ours, theirs): (Agent, Agent),
@@ -212,7 +212,7 @@ impl LeanViewer {
         })
     }
 
-    /// One whose handshake is through, with keys that anyone knows.
+    /// A connected transport with fixed keys, for tests and benchmarks.
     #[cfg(any(test, feature = "bench"))]
     #[allow(clippy::unwrap_used)]
     pub(crate) fn opened(identity: Arc<Identity>, remote: SocketAddr) -> LeanViewer {
@@ -235,7 +235,7 @@ impl LeanViewer {
             return answered.is_some_and(|number| self.way.answered(from, number));
         };
         let new = request.is_authentic(bytes, &self.ours.password);
-        // During a restart the pair that was chosen before it goes on, and is still asked for consent.
+        // During an ICE restart, the old pair stays in use and still receives consent checks.
         let before = self.password_before.as_ref().filter(|_| !new);
         let Some(password) = before.or(new.then_some(&self.ours.password)) else {
             return false;
@@ -258,7 +258,7 @@ impl LeanViewer {
             }
             self.flush(out);
         }
-        // A handshake may come by a way that was only checked. Later one counts when it has answered.
+        // During the handshake any checked path is accepted. Afterwards a path must have been validated.
         self.state == TransportState::Joining || self.way.path() == Some(from)
     }
 
@@ -286,7 +286,7 @@ impl LeanViewer {
             }
             Err(error) => {
                 tracing::debug!(%error, "a viewer's DTLS failed");
-                // Once open, a stray datagram is no reason to end.
+                // Only a handshake fails on a bad datagram. An open connection ignores it.
                 if self.state == TransportState::Joining && !matches!(error, Error::ErrInvalidPacketLength) {
                     self.state = TransportState::Closed;
                 }
@@ -374,7 +374,7 @@ impl ViewerTransport for LeanViewer {
                 None => rewrite(raw, read, stamp, &Extensions::NONE, out),
                 Some(first) => rewrite_again(raw, read, stamp, first, out),
             };
-            // What goes again has its first number before its payload.
+            // An RTX payload starts with the original sequence number.
             let payload = start + header + if again.is_some() { 2 } else { 0 };
             pictures.apply(codec, &mut out[payload..]);
             match &mut keys.gcm {

@@ -1,8 +1,8 @@
-//! A viewer's side: how encrypted packets come and go (`ViewerTransport`), and the lean one that we have.
+//! `ViewerTransport`: a viewer's encrypted connection, implemented by `ice_lite`.
 //!
-//! The transport is sans-IO: it is given datagrams and moments, and puts datagrams into an `Outbox`; the lane that owns
-//! the viewer owns its time and the socket. So another transport (a whole `rtc` peer connection) can take
-//! its place without a change in the packet path. Whether its datagrams come by UDP or over TCP is all the same to it.
+//! The transport is sans-IO. It takes datagrams and the current time, and writes datagrams to a `SendBatch`. The worker
+//! owns the timers and the socket. It is therefore independent of UDP or TCP, and another implementation can replace it
+//! without changes to the packet path.
 
 pub(crate) mod dtls_budget;
 pub(crate) mod ice_lite;
@@ -19,58 +19,58 @@ use forward::pictures::Shift;
 use forward::rtp::Stamp;
 use std::time::Instant;
 
-/// A packet for one viewer: the seller's, and what the leg calls it.
+/// A cached packet with the rewrites to apply for one viewer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Outgoing<'a> {
     pub(crate) stored: &'a Stored,
     pub(crate) stamp: Stamp,
-    /// The stream's number with its cycles.
+    /// The SRTP packet index: the outgoing sequence number, extended by its rollover counter.
     pub(crate) index: u64,
-    /// In a stream of retransmissions: the number under which it went out first.
+    /// For an RTX packet, the original sequence number.
     pub(crate) again: Option<u16>,
     pub(crate) codec: Codec,
-    /// What the picture numbers in its payload are moved by.
+    /// Offsets for the picture ids in the payload.
     pub(crate) pictures: Shift,
 }
 
-/// How an ICE agent is known to the other: its user fragment and its password.
+/// An ICE agent's username fragment and password.
 #[derive(Clone, Default)]
 pub(crate) struct Agent {
     pub(crate) ufrag: String,
     pub(crate) password: String,
 }
 
-/// Where a transport stands.
+/// Connection state of a transport.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum TransportState {
-    /// ICE or DTLS is not through yet.
+    /// ICE or DTLS is in progress.
     Joining,
-    /// Packets flow.
+    /// SRTP keys are established.
     Open,
-    /// Over: the peer said so, or the handshake failed.
+    /// Closed by either side, or the handshake failed.
     Closed,
 }
 
 /// One viewer's encrypted connection.
 pub(crate) trait ViewerTransport: Send {
-    /// A datagram came. True: the way that it came by is proven to be the peer's.
+    /// Handles a datagram. Returns true if it authenticated `from` as a path to this viewer.
     fn receive(&mut self, now: Instant, from: Path, bytes: &[u8], out: &mut Outbox) -> bool;
-    /// The deadline passed.
+    /// Runs the timers. Call it when `deadline` has passed.
     fn timeout(&mut self, now: Instant, out: &mut Outbox);
-    /// When `timeout` is due.
+    /// When `timeout` is next due.
     fn deadline(&self) -> Option<Instant>;
-    /// Where it stands.
     fn state(&self) -> TransportState;
-    /// When the peer last proved that it is there.
+    /// When the last authenticated packet arrived.
     fn heard(&self) -> Instant;
-    /// A compound RTCP packet from the peer, decrypted.
+    /// The next decrypted compound RTCP packet.
     fn next_rtcp(&mut self) -> Option<BytesMut>;
-    /// Writes, encrypts and queues an RTP packet. False: it couldn't be. It mustn't allocate, but in `out`.
+    /// Rewrites, encrypts and queues an RTP packet, and returns whether it succeeded. Must not allocate, except to grow
+    /// `out`.
     fn send_rtp(&mut self, packet: Outgoing<'_>, out: &mut Outbox) -> bool;
     /// Encrypts and queues a compound RTCP packet.
     fn send_rtcp(&mut self, packet: &[u8], out: &mut Outbox);
-    /// The peer restarts ICE: from now on its checks are made with `ours`, and it is asked with `theirs`.
+    /// Switches to the credentials of an ICE restart.
     fn restart(&mut self, ours: Agent, theirs: Agent);
-    /// Says goodbye.
+    /// Sends a DTLS `close_notify` and closes the transport.
     fn close(&mut self, now: Instant, out: &mut Outbox);
 }

@@ -1,35 +1,35 @@
-//! Which way a viewer's packets go: the one that it chose, once something came back over it.
+//! Path validation, as in QUIC: media moves to a newly nominated path only after a round trip over that path.
 //!
 //! ```text
-//!   first check --> taken; the handshake over it proves it
-//!   another way is chosen --> asked (STUN, with a number that nobody guesses) --> answered --> taken
+//!   first check --> selected; the DTLS handshake validates it
+//!   another path is nominated --> challenge (STUN request with a random transaction id) --> response --> selected
 //! ```
 //!
-//! A check proves who made it, but not where. Over UDP anybody can write another's address as the sender's, so without the question
-//! a viewer could point its pictures at somebody who never asked for them. And whoever saw a check go by can send it again,
-//! over TCP as well, and would get the pictures.
+//! An ICE check authenticates its author but not its source address. Without the challenge, a viewer could spoof a UDP
+//! address and direct the stream at a third party. An eavesdropper could also replay a check, even over TCP, and divert
+//! the stream.
 //!
-//! A question goes out beside the answer to a check and never by itself: if it gets lost, the next check brings it again, and
-//! an address that somebody lied about gets some two bytes for each that the liar sent.
+//! A challenge is only ever sent together with the response to a check. If it is lost, the next check repeats it. This
+//! limits amplification towards a spoofed address to a factor of about two.
 
 use crate::net::path::Path;
 
-/// The way, and the one that may follow it.
+/// The selected path, and the nominated path that may replace it.
 #[derive(Debug, Default)]
 pub(crate) struct Way {
     taken: Option<Path>,
-    /// Asked by this number, and not answered yet.
+    /// The path under validation and the transaction id of its challenge.
     asked: Option<(Path, [u8; 12])>,
 }
 
 impl Way {
-    /// Where to send.
+    /// The selected path.
     pub(crate) fn path(&self) -> Option<Path> {
         self.taken
     }
 
-    /// An authentic check came; `chosen`: with it the viewer chooses this way. Gives the number of the question that is to go back,
-    /// if one is: `number`, or the one before that wasn't answered.
+    /// Handles an authenticated check. Returns the transaction id of the challenge to send, if one is needed: the
+    /// pending one for this path, or else `transaction`.
     pub(crate) fn checked(&mut self, from: Path, chosen: bool, number: [u8; 12]) -> Option<[u8; 12]> {
         if self.taken.is_none() {
             self.taken = Some(from);
@@ -46,7 +46,8 @@ impl Way {
         Some(number)
     }
 
-    /// An authentic answer came. True: to our question, and by the way that was asked about, which is taken from now on.
+    /// Handles an authenticated response. If it matches the pending challenge and its path, selects that path and
+    /// returns true.
     pub(crate) fn answered(&mut self, from: Path, number: [u8; 12]) -> bool {
         let ours = self.asked == Some((from, number));
         if ours {
@@ -67,7 +68,7 @@ mod tests {
         Path::Udp(([192, 0, 2, 1], port).into())
     }
 
-    /// One that goes to port 1, and was told to go to port 2.
+    /// A validator that has selected port 1 and is validating port 2.
     fn asked() -> Way {
         let mut way = Way::default();
         assert_eq!(way.checked(udp(1), false, FIRST), None, "the first is taken");

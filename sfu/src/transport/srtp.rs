@@ -1,12 +1,12 @@
-//! Sealing: an RTP packet becomes an SRTP packet (RFC 3711, RFC 7714), in the buffer that it lies in.
+//! In-place SRTP protection with AES-GCM (RFC 3711, RFC 7714).
 //!
-//! The family's `srtp::Context` returns each packet in a buffer of its own, made for it, and reads the header again to guess
-//! the packet's index. We know the index, and where the packet is to lie: so AES-GCM, which every browser of today takes, is
-//! done here, over the family's cipher. The older profile, and all RTCP, go through the `Context`.
+//! `rtc::srtp::Context` allocates a buffer per packet and parses the header again to estimate the packet index. The
+//! send path already knows the index and has a buffer, so AES-GCM, which all current browsers support, is done here
+//! with the library's cipher. The AES-CM profile and all RTCP use the `Context`.
 
 use rtc::crypto::{AeadAlgorithm, AeadCipher, BlockCipherAlgorithm, CryptoError, RTCCrypto};
 
-/// Labels of RFC 3711, section 4.3.2.
+/// Key derivation labels (RFC 3711, section 4.3.2).
 const LABEL_KEY: u8 = 0;
 const LABEL_SALT: u8 = 2;
 const SALT: usize = 12;
@@ -18,7 +18,7 @@ pub(crate) struct Gcm {
     salt: [u8; SALT],
 }
 
-/// RFC 3711, section 4.3: session keys are AES in counter mode over the master salt and a label.
+/// Derives a session key or salt: AES in counter mode over the master salt and a label (RFC 3711, section 4.3).
 fn derive(crypto: &dyn RTCCrypto, key: &[u8], salt: &[u8; SALT], label: u8, out: &mut [u8]) -> Result<(), CryptoError> {
     let algorithm = match key.len() {
         16 => BlockCipherAlgorithm::Aes128,
@@ -36,7 +36,8 @@ fn derive(crypto: &dyn RTCCrypto, key: &[u8], salt: &[u8; SALT], label: u8, out:
 }
 
 impl Gcm {
-    /// From a master key of 16 or 32 bytes and a master salt of 12. None: they aren't that, or AES can't be had.
+    /// Takes a master key of 16 or 32 bytes and a master salt of 12. Returns `None` for other lengths, or if AES is
+    /// unavailable.
     pub(crate) fn new(crypto: &dyn RTCCrypto, key: &[u8], salt: &[u8]) -> Option<Gcm> {
         let algorithm = match key.len() {
             16 => AeadAlgorithm::Aes128Gcm,
@@ -53,16 +54,16 @@ impl Gcm {
         Some(Gcm { cipher, salt })
     }
 
-    /// Seals the packet that lies in `out` from `start` on, `header` bytes of it readable. `index`: its number with its
-    /// cycles (RFC 3711, section 3.3.1), whose low half is in the header. False: it couldn't be sealed.
+    /// Encrypts the packet at `out[start..]`, leaving `header` bytes in the clear, and appends the tag. `index` is the
+    /// packet index (RFC 3711, section 3.3.1), whose low 16 bits are in the header. Returns false on failure.
     ///
-    /// An index must never come back with other bytes: AES-GCM would be broken by it.
+    /// An index must never be reused for different bytes: nonce reuse breaks AES-GCM.
     pub(crate) fn seal(&mut self, out: &mut Vec<u8>, start: usize, header: usize, index: u64) -> bool {
         let mut nonce = self.salt;
         let packet = &mut out[start..];
         let (head, payload) = packet.split_at_mut(header);
         let cycles = ((index >> 16) as u32).to_be_bytes();
-        // Two zeroes, source, cycles, number.
+        // The IV is the salt XOR two zero bytes, SSRC, rollover counter and sequence number.
         let place = head[8..12].iter().chain(&cycles).chain(&head[2..4]);
         nonce[2..].iter_mut().zip(place).for_each(|(byte, with)| *byte ^= with);
         let mut tag = [0; TAG];
@@ -79,7 +80,7 @@ mod tests {
     use rtc::srtp::context::Context;
     use rtc::srtp::protection_profile::ProtectionProfile;
 
-    /// What we seal, another implementation opens: packets of one stream, by index.
+    /// Asserts that `rtc::srtp` decrypts packets protected with these indexes.
     #[track_caller]
     fn check(key: &[u8], profile: ProtectionProfile, indexes: &[u64]) {
         let provider = rtc::crypto::default_provider().unwrap();
@@ -108,7 +109,7 @@ mod tests {
         ] {
             check(key, profile, &[0, 1, 2]);
             check(key, profile, &[turn - 3, turn - 2, turn - 1, turn, turn + 1]);
-            // One that is sent again, over the turn.
+            // A retransmission across the rollover.
             check(key, profile, &[turn - 2, turn, turn - 1, turn + 1]);
         }
     }

@@ -1,7 +1,7 @@
-//! STUN as an ICE-lite answerer needs it (RFC 8489, RFC 8445): read binding requests, authenticate them, answer.
+//! The subset of STUN that an ICE-lite agent needs (RFC 8489, RFC 8445).
 //!
-//! The full agent at the other end checks, chooses and keeps consent. An answer to the first request with `USE-CANDIDATE` goes
-//! out at once, which is what makes a join quick. We ask only whether a viewer is where it says that it went (`way`).
+//! The remote full agent runs the checks, nominates a pair and refreshes consent. This side authenticates its binding
+//! requests and responds immediately, which keeps joins fast. It sends requests of its own only for `path_validation`.
 
 use super::Agent;
 use ring::hmac;
@@ -21,29 +21,30 @@ const ICE_CONTROLLED: u16 = 0x8029;
 /// HMAC-SHA1 length.
 const MAC: usize = 20;
 
-/// A binding request, read in place.
+/// A binding request that borrows from its datagram.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Request<'a> {
     transaction: [u8; 12],
-    /// `local:remote` user fragments.
+    /// `local:remote` username fragments.
     pub(crate) username: &'a str,
-    /// The peer chose this pair.
+    /// Whether `USE-CANDIDATE` is set.
     pub(crate) nominated: bool,
-    /// Where the integrity attribute starts.
+    /// Offset of `MESSAGE-INTEGRITY`.
     integrity_at: usize,
 }
 
-/// The first byte says that this may be STUN (RFC 7983).
+/// Whether the datagram looks like STUN (RFC 7983).
 pub(crate) fn is_stun(bytes: &[u8]) -> bool {
     bytes.len() >= HEAD && bytes[0] < 4 && bytes[4..8] == COOKIE
 }
 
-/// The start of a success answer: it belongs to whoever's address it comes from, since it names nobody.
+/// Whether this is a binding success response. It has no username, so it must be routed by its source address.
 pub(crate) fn is_answer(bytes: &[u8]) -> bool {
     bytes.starts_with(&BINDING_SUCCESS.to_be_bytes())
 }
 
-/// Asks the agent `theirs` for an answer. A priority must be named, but nobody uses it: the other side controls.
+/// Encodes a binding request to the agent `theirs`. `PRIORITY` is mandatory but unused, as the remote agent is
+/// controlling.
 pub(crate) fn question(transaction: [u8; 12], ours: &Agent, theirs: &Agent) -> Vec<u8> {
     let mut out = head(BINDING_REQUEST, transaction);
     attribute(
@@ -57,13 +58,13 @@ pub(crate) fn question(transaction: [u8; 12], ours: &Agent, theirs: &Agent) -> V
     out
 }
 
-/// The number of the question that this answers; None: it is no answer by somebody who knows this password.
+/// The transaction id of a success response, if it is authenticated with `password`.
 pub(crate) fn answered(bytes: &[u8], password: &str) -> Option<[u8; 12]> {
     let read = read(bytes, BINDING_SUCCESS)?;
     is_signed(bytes, read.integrity_at?, password).then_some(read.transaction)
 }
 
-/// Reads a binding request. None: something else, or malformed. Not authenticated yet.
+/// Parses a binding request without authenticating it. Returns `None` for other or malformed messages.
 pub(crate) fn request(bytes: &[u8]) -> Option<Request<'_>> {
     let read = read(bytes, BINDING_REQUEST)?;
     Some(Request {
@@ -74,7 +75,7 @@ pub(crate) fn request(bytes: &[u8]) -> Option<Request<'_>> {
     })
 }
 
-/// What we look for in a message.
+/// The attributes of a message that this agent uses.
 struct Message<'a> {
     transaction: [u8; 12],
     username: Option<&'a str>,
@@ -113,7 +114,7 @@ fn read(bytes: &[u8], kind: u16) -> Option<Message<'_>> {
     })
 }
 
-/// The message was made by somebody who knows the password.
+/// Verifies `MESSAGE-INTEGRITY`.
 fn is_signed(bytes: &[u8], integrity_at: usize, password: &str) -> bool {
     let Some(mac) = bytes.get(integrity_at + 4..integrity_at + 4 + MAC) else {
         return false;
@@ -123,17 +124,17 @@ fn is_signed(bytes: &[u8], integrity_at: usize, password: &str) -> bool {
 }
 
 impl Request<'_> {
-    /// Our user fragment, by which the viewer is found.
+    /// The local username fragment, which identifies the viewer.
     pub(crate) fn local_ufrag(&self) -> &str {
         self.username.split(':').next().unwrap_or("")
     }
 
-    /// The request was made by somebody who knows our password.
+    /// Whether the request is signed with `password`.
     pub(crate) fn is_authentic(&self, bytes: &[u8], password: &str) -> bool {
         is_signed(bytes, self.integrity_at, password)
     }
 
-    /// The success answer: where we saw the request come from.
+    /// Encodes the success response, with `from` as the mapped address.
     pub(crate) fn answer(&self, from: SocketAddr, password: &str) -> Vec<u8> {
         let mut out = head(BINDING_SUCCESS, self.transaction);
         attribute(&mut out, XOR_MAPPED_ADDRESS, &self.xor_address(from));
@@ -164,7 +165,7 @@ fn head(kind: u16, transaction: [u8; 12]) -> Vec<u8> {
     out
 }
 
-/// Ends a message with its integrity and its fingerprint.
+/// Appends `MESSAGE-INTEGRITY` and `FINGERPRINT`.
 fn sign(out: &mut Vec<u8>, password: &str) {
     let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, password.as_bytes());
     let mac = hmac::sign(&key, &signed_part(out, out.len()));
@@ -182,20 +183,20 @@ fn attribute(out: &mut Vec<u8>, kind: u16, value: &[u8]) {
     set_length(out, 0);
 }
 
-/// Writes the length field as if `more` bytes were still to come.
+/// Sets the length field as if `more` bytes were already appended.
 fn set_length(out: &mut [u8], more: usize) {
     let length = ((out.len() - HEAD + more) as u16).to_be_bytes();
     out[2..4].copy_from_slice(&length);
 }
 
-/// What the integrity covers: all before it, with a length that ends with it.
+/// The input of the HMAC: everything before `MESSAGE-INTEGRITY`, with a length field that includes that attribute.
 fn signed_part(bytes: &[u8], integrity_at: usize) -> Vec<u8> {
     let mut signed = bytes[..integrity_at].to_vec();
     set_length(&mut signed, 4 + MAC);
     signed
 }
 
-/// CRC-32 (ISO-HDLC), bit by bit: 80 bytes a join and a few each second don't earn a table.
+/// Bitwise CRC-32 (ISO-HDLC). STUN traffic is too light to justify a lookup table.
 fn crc32(bytes: &[u8]) -> u32 {
     let mut crc = u32::MAX;
     for byte in bytes {

@@ -1,12 +1,12 @@
-//! Which lane a viewer goes to: the one with the fewest viewers of the same stage, then with the fewest at all.
+//! Assigns each viewer to the worker with the fewest viewers of the same stream, then with the fewest overall.
 //!
-//! By stage, because a picture is work for all its viewers at once: a stage whose viewers sat on one lane would wait there
-//! while the others rest, however even the sums are. Counted at the hand-over, not at the arrival: a storm of joins is spread
-//! while it comes. A lane that has too much to send gets nobody new while another hasn't.
+//! The stream comes first because a frame is work for all its viewers at once. If they shared one worker, they would
+//! queue there while the others idle, even with equal totals. Viewers are counted when they are assigned, not when they
+//! reach the worker, so that a burst of joins is spread too. Overloaded workers are chosen last.
 
 use std::collections::HashMap;
 
-/// Viewers by lane, in all and by auction.
+/// Viewer counts per worker, in total and per auction.
 #[derive(Debug)]
 pub(crate) struct Spread {
     all: Vec<u64>,
@@ -15,7 +15,7 @@ pub(crate) struct Spread {
 }
 
 impl Spread {
-    /// For so many lanes; at least one.
+    /// Balances over at least one worker.
     pub(crate) fn new(lanes: usize) -> Spread {
         Spread {
             all: vec![0; lanes.max(1)],
@@ -24,17 +24,16 @@ impl Spread {
         }
     }
 
-    /// A lane has too much to send, or no longer.
     pub(crate) fn strain(&mut self, lane: usize, is_strained: bool) {
         self.strained[lane] = is_strained;
     }
 
-    /// All lanes have too much to send.
+    /// Whether every worker is overloaded.
     pub(crate) fn is_strained(&self) -> bool {
         self.strained.iter().all(|strained| *strained)
     }
 
-    /// A viewer of the auction comes; gives its lane.
+    /// Picks the worker for a new viewer of `auction`.
     pub(crate) fn come(&mut self, auction: &str) -> usize {
         let Spread {
             all,
@@ -50,7 +49,7 @@ impl Spread {
         lane
     }
 
-    /// One that came leaves.
+    /// Undoes an assignment.
     pub(crate) fn leave(&mut self, auction: &str, lane: usize) {
         let Some(here) = self.auctions.get_mut(auction) else {
             return;
@@ -70,7 +69,7 @@ impl Spread {
 mod tests {
     use super::*;
 
-    /// Each letter is a viewer of that auction who comes; in upper case one who leaves, the one who came first.
+    /// Each lowercase letter is a viewer joining that auction. An uppercase letter is its earliest viewer leaving.
     #[track_caller]
     fn check(lanes: usize, people: &str, expect: &[usize]) {
         let mut spread = Spread::new(lanes);
@@ -101,9 +100,9 @@ mod tests {
         check(0, "a", &[0]);
         check(2, "aaaa", &[0, 1, 0, 1]);
         check(3, "aaaa", &[0, 1, 2, 0]);
-        // By turns from two auctions: by number alone, each would sit on one lane whole.
+        // Two auctions alternate. Balancing totals alone would put each auction on a single worker.
         check(2, "ababab", &[0, 1, 1, 0, 0, 1]);
-        // Who left makes room.
+        // A viewer that leaves frees its slot.
         check(2, "aaaAAa", &[0, 1, 0, 1]);
         check(2, "aA", &[0]);
     }

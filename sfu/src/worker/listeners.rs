@@ -1,13 +1,13 @@
-//! The viewers' sockets: UDP, and TCP if it is wanted, of one family of addresses or of both.
+//! Binds the viewers' sockets: UDP and optionally TCP, for one or both address families.
 //!
 //! ```text
-//!   options --> bind --> doors (what answers announce)
-//!                    --> exit  (where lanes send)
-//!                    --> serve (a reader per UDP socket, a listener per TCP port)
+//!   bind --> candidates (advertised in SDP answers)
+//!        --> egress     (used by workers to send)
+//!        --> serve      (a reader task per UDP socket, an accept task per TCP port)
 //! ```
 //!
-//! With a second family each socket keeps to its own, so that both may have the same port. A lone IPv6 socket is left as
-//! the system makes it: bound to `::` it may take IPv4 as well.
+//! With two families, the IPv6 sockets are `IPV6_V6ONLY` so that both can use the same port. A single IPv6 socket keeps
+//! the system default and may be dual-stack.
 
 use crate::config::Options;
 use crate::net::send_batch::Exit;
@@ -21,20 +21,20 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// All sockets that viewers come by; the first family is the first of each.
+/// All sockets that viewers connect to. The family of `Options::ip` comes first.
 pub(crate) struct Ports {
     udp: UdpSocket,
     also: Option<UdpSocket>,
     tcp: Vec<TcpListener>,
 }
 
-/// Binds a UDP socket; port 0 takes a free one. `alone`: an IPv6 socket takes no IPv4.
+/// Binds a non-blocking UDP socket. Port 0 picks a free port.
 pub(crate) fn udp(address: SocketAddr, buffer: usize, alone: bool) -> io::Result<UdpSocket> {
     let socket = Socket::new(Domain::for_address(address), Type::DGRAM, None)?;
     if alone && address.is_ipv6() {
         socket.set_only_v6(true)?;
     }
-    // The kernel may give less; a small buffer only means that bursts drop sooner.
+    // The kernel may grant less, which only makes bursts drop sooner.
     let _ = socket.set_recv_buffer_size(buffer);
     let _ = socket.set_send_buffer_size(buffer);
     socket.set_nonblocking(true)?;
@@ -42,13 +42,12 @@ pub(crate) fn udp(address: SocketAddr, buffer: usize, alone: bool) -> io::Result
     Ok(socket.into())
 }
 
-/// An error that says where: there are several ports, and the operator chose them.
+/// Adds the protocol and address to a bind error, since several ports are configured.
 fn at(transport: &str, address: SocketAddr, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{transport} {address}: {error}"))
 }
 
 impl Ports {
-    /// Binds what the options ask for.
     pub(crate) fn bind(options: &Options) -> io::Result<Ports> {
         if options
             .ip_also
@@ -79,12 +78,12 @@ impl Ports {
         })
     }
 
-    /// The first UDP socket's address.
+    /// Address of the primary UDP socket.
     pub(crate) fn address(&self) -> io::Result<SocketAddr> {
         self.udp.local_addr()
     }
 
-    /// What viewers are told.
+    /// The ICE candidates to advertise.
     pub(crate) fn doors(&self, options: &Options) -> io::Result<Doors> {
         let mut doors = Doors::default();
         for socket in std::iter::once(&self.udp).chain(&self.also) {
@@ -96,13 +95,13 @@ impl Ports {
         Ok(doors)
     }
 
-    /// Where lanes send.
+    /// The sending side of the sockets.
     pub(crate) fn exit(&self, streams: Arc<Streams>) -> io::Result<Exit> {
         let also = self.also.as_ref().map(UdpSocket::try_clone).transpose()?;
         Ok(Exit::new(self.udp.try_clone()?)?.with(also, streams))
     }
 
-    /// Takes in what comes, until it is told to stop.
+    /// Spawns the reader and accept tasks, which run until `stop` is cancelled.
     pub(crate) fn serve(
         self,
         edge: &Arc<Edge>,
@@ -141,7 +140,7 @@ mod tests {
         }
     }
 
-    /// The families of what is announced.
+    /// Asserts the advertised IP addresses.
     #[track_caller]
     fn check(options: &Options, udp: &[IpAddr], tcp: &[IpAddr]) {
         let ports = Ports::bind(options).unwrap();
@@ -166,7 +165,7 @@ mod tests {
         let mut both = options(V4, Some(V6), true);
         both.announce = Some(announce);
         check(&both, &[announce, V6], &[announce, V6]);
-        // A lone socket may take both families: what is announced for it is taken as it is.
+        // A single socket may be dual-stack, so the configured address is advertised whatever its family.
         let mut lone = options(V6, None, false);
         lone.announce = Some(announce);
         check(&lone, &[announce], &[]);

@@ -1,16 +1,15 @@
-//! A lane: a thread that owns viewers, their keys and their places in the rings, and sends to them.
+//! `Worker`: a thread that owns a set of viewers, with their SRTP keys and ring buffer cursors, and sends to them.
 //!
 //! ```text
-//!   Input::Call(stage) --> for each viewer of the stage: ring[cursor..] --> rewrite --> encrypt --> socket
-//!   Input::Datagram    --> transport --> RTCP --> NACK: the ring again;  PLI: the stage's gate
+//!   Input::Wake(hub) --> for each viewer of the hub: ring[cursor..] --> rewrite --> encrypt --> socket
+//!   Input::Datagram  --> transport --> RTCP --> NACK: retransmit from the ring;  PLI: throttled keyframe request
 //! ```
 //!
-//! Nothing here waits for anything but the lane's own queue: sending never blocks (a full socket drops, and the viewer
-//! asks again), and the ring's lock is held for the copy of a few handles. One lane does the joins; it has no
-//! stages to serve and gives its viewers away when they are open.
+//! A send worker blocks only on its own queue. If the socket is full, the packet is dropped and the viewer NACKs it.
+//! One additional worker runs the handshakes and passes each connected viewer to a send worker.
 //!
-//! The dear part of sending is the call into the kernel, not the packet. So the first packet of a picture doesn't leave
-//! alone: the lane is called when the picture is whole, or comes by itself `PICTURE_WAIT` after its beginning.
+//! The cost of sending is per system call, not per packet. A worker therefore sends a frame when it is complete, or
+//! `FRAME_WAIT` after its first packet.
 
 mod balancer;
 pub(crate) mod listeners;
@@ -33,40 +32,40 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-/// Inputs taken before the clock and the socket are looked after again.
+/// Inputs handled between two rounds of timers and flushing.
 const TURN: usize = 256;
-/// Between two looks at the viewers of a media lane, and of the joins lane (whose handshakes have retries).
+/// Tick intervals. The handshake worker ticks faster because it drives DTLS retransmissions.
 const LOOK_MEDIA: Duration = Duration::from_millis(250);
 const LOOK_JOINS: Duration = Duration::from_millis(20);
 
-/// So long a picture's beginning waits for its end, to leave together. A seller's program sends a picture within this; a browser
-/// spreads it over more, and then its parts leave as they come.
+/// How long the start of a frame waits for the rest, to be sent in one batch. An unpaced encoder delivers a whole frame
+/// within this time. A browser paces its packets, which are then forwarded as they arrive.
 const PICTURE_WAIT: Duration = Duration::from_micros(500);
-/// Between two portions of the past that a newcomer gets (`forward::pace`).
+/// Interval between bursts of a new viewer's GOP replay (see `forward::pace`).
 const PORTION_WAIT: Duration = Duration::from_millis(5);
 
-/// What a lane is told.
+/// A message to a worker.
 pub(crate) enum Input {
-    /// From a viewer.
+    /// A datagram from a viewer.
     Datagram { viewer: u64, from: Path, bytes: Bytes },
-    /// The stage has something new.
+    /// The hub has new packets or a new stream.
     Call(Arc<Stage>, Call),
-    /// A viewer comes, from a `watch` or from the joins lane.
+    /// Transfers a viewer to this worker, from `Media::watch` or from the handshake worker.
     Arrive(Box<Viewer>),
-    /// A viewer restarts ICE.
+    /// ICE restart with new credentials.
     Restart { viewer: u64, ours: Agent, theirs: Agent },
-    /// A viewer asks for a layer of the picture.
+    /// A new simulcast layer preference.
     Choose { viewer: u64, choice: Choice },
-    /// A viewer is to go.
+    /// Closes a viewer's session.
     Leave { viewer: u64 },
-    /// The lane ends.
+    /// Stops the worker.
     Stop,
 }
 
-/// A lane's thread.
+/// The state of one worker thread.
 pub(crate) struct Lane {
     pub(crate) index: usize,
-    /// The joins lane.
+    /// Whether this is the handshake worker.
     pub(crate) joins: bool,
     pub(crate) inputs: Receiver<Input>,
     exit: Arc<Exit>,
@@ -74,10 +73,10 @@ pub(crate) struct Lane {
     pub(crate) options: Arc<Options>,
     pub(crate) clock: Clock,
     viewers: HashMap<u64, Box<Viewer>>,
-    /// Auction to viewers.
+    /// Viewer numbers by auction.
     stages: HashMap<String, Vec<u64>>,
-    /// Stages that are served then without a call, the earliest first: a picture has begun there, and its end isn't waited for any longer;
-    /// or a newcomer gets more of the past.
+    /// Hubs to serve at a deadline, earliest first: an incomplete frame's `FRAME_WAIT`, or the next burst of a GOP
+    /// replay.
     later: VecDeque<(Instant, Arc<Stage>)>,
     outbox: Outbox,
     batches: Batches,
@@ -120,10 +119,10 @@ impl Lane {
         }
     }
 
-    /// Runs until `Stop`, or until nobody can tell it anything any more.
+    /// Runs until `Input::Stop`, or until all senders are dropped.
     pub(crate) fn run(mut self) {
         loop {
-            // One that is strained takes nobody in until it is at ease: it has to find that out alone.
+            // An overloaded worker gets no new viewers, so it must keep ticking while empty in order to recover.
             let first = if self.viewers.is_empty() && self.strain.steps() == 0 {
                 self.inputs.recv().map_err(|_| RecvTimeoutError::Disconnected)
             } else {
@@ -142,7 +141,7 @@ impl Lane {
                         }
                         next = self.inputs.try_recv().ok();
                     }
-                    // The turn is over with one in hand: it is served before the next wait.
+                    // The last input of the batch was received but not yet handled.
                     if let Some(input) = next
                         && !self.take(input)
                     {
@@ -162,7 +161,7 @@ impl Lane {
         }
     }
 
-    /// False: the lane ends.
+    /// Returns false if the worker must stop.
     fn take(&mut self, input: Input) -> bool {
         match input {
             Input::Datagram { viewer, from, bytes } => self.datagram(viewer, from, &bytes),
@@ -176,7 +175,7 @@ impl Lane {
             }
             Input::Choose { viewer: number, choice } => match self.viewers.get_mut(&number) {
                 Some(viewer) => viewer.choose(choice, self.clock),
-                // It moved on while this was on its way here.
+                // The viewer moved to a send worker while this input was queued.
                 None if self.joins => drop(self.edge.give(number, Input::Choose { viewer: number, choice })),
                 None => {}
             },
@@ -211,7 +210,7 @@ impl Lane {
     }
 
     fn serve(&mut self, stage: &Arc<Stage>) {
-        // Before the ring is read: a packet that comes from here on calls us again.
+        // Must precede reading the ring, so that any later packet triggers another wakeup.
         stage.comes(self.index);
         self.later.retain(|(_, later)| !Arc::ptr_eq(later, stage));
         let Some(numbers) = self.stages.get(&stage.auction) else {
@@ -225,14 +224,14 @@ impl Lane {
             let pumped = viewer.pump(self.clock, &mut self.batches, &mut self.outbox);
             sent += pumped.sent;
             owes |= pumped.owes;
-            // Viewer by viewer: the first one's packets mustn't wait for the last one's encryption.
+            // Flush per viewer, so that the first viewer's packets do not wait for the last viewer's encryption.
             self.exit.flush(&mut self.outbox);
             if let Some(came) = pumped.oldest {
                 self.residence.portion(came);
                 oldest = oldest.min(Some(came)).or(Some(came));
             }
         }
-        // Everybody has it now.
+        // The time until the last viewer was served is the overload signal.
         if let Some(came) = oldest {
             self.strain.served(came.elapsed().as_micros() as u64);
         }
@@ -245,7 +244,7 @@ impl Lane {
 
     fn datagram(&mut self, number: u64, from: Path, bytes: &[u8]) {
         let Some(viewer) = self.viewers.get_mut(&number) else {
-            // It moved on while this was on its way here.
+            // The viewer moved to a send worker while this datagram was queued.
             if self.joins {
                 self.edge.give(
                     number,
@@ -282,9 +281,9 @@ impl Lane {
         }
     }
 
-    /// A handshake is through: the viewer moves to a media lane.
+    /// Moves a viewer whose handshake has completed to a send worker.
     fn open(&mut self, number: u64) {
-        // The last flight of the handshake goes out before the first packet.
+        // The final DTLS flight must leave before the first RTP packet.
         self.flush();
         let Some(viewer) = self.viewers.remove(&number) else {
             return;
@@ -321,7 +320,7 @@ impl Lane {
         self.flush();
     }
 
-    /// What is due: handshake retries, reports, viewers that fell silent.
+    /// Periodic work: overload detection, DTLS retransmissions, timeouts, layer selection and sender reports.
     fn look(&mut self, now: Instant) {
         let every = if self.joins { LOOK_JOINS } else { LOOK_MEDIA };
         if now < self.looked + every {

@@ -1,14 +1,13 @@
-//! The viewers' edge: one port for all of them, and the table that says whose a datagram is.
+//! `ViewerMux`: demultiplexes the shared viewer port, routing each datagram to the worker that owns its viewer.
 //!
 //! ```text
-//!   socket --> reader --(STUN: by user fragment; else: by its way)--> the lane that owns the viewer
-//!                            joins lane --(open)--> media lane
+//!   socket --> reader --(STUN request: by username fragment; otherwise: by path)--> the viewer's worker
+//!                                                     handshake worker --(connected)--> send worker
 //! ```
 //!
-//! A viewer is found by the user fragment of its checks; once a lane has proven one, its address is in the
-//! table too (its connection, if it came over TCP), and media and feedback are found by that. Handshakes (public-key
-//! operations) happen in the joins lane, a thread of their own: a viewer moves to a media lane when its keys are ready
-//! (`spread` says to which).
+//! A viewer is first identified by the username fragment in its ICE checks. Once its worker has authenticated a check,
+//! the path (UDP address or TCP connection) is added to the table, and DTLS and RTCP are routed by it. Handshakes need
+//! public-key operations, so they run on a dedicated worker. `balancer` then picks the viewer's send worker.
 
 use crate::net::path::Path;
 use crate::net::tcp::Streams;
@@ -25,22 +24,21 @@ use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, TrySendError};
 use tokio_util::sync::CancellationToken;
 
-/// Addresses that one viewer has at a time: interfaces of a phone, times two families, and some. The one that was heard of the
-/// longest ago makes room for another.
+/// Maximum paths per viewer, enough for a phone's interfaces in both families. The least recently used is evicted.
 const ADDRESSES_MAX: usize = 8;
-/// User fragments of one viewer, the first and those of its restarts; the oldest is given up for another.
+/// Maximum local username fragments per viewer; each ICE restart adds one. The oldest is evicted.
 const UFRAGS_MAX: usize = 4;
-/// The largest datagram that a viewer sends us.
+/// Largest datagram accepted from a viewer.
 pub(crate) const DATAGRAM_MAX: usize = 2048;
 
 struct Slot {
     lane: usize,
-    /// The auction that it was spread by; absent: it is in the joins lane.
+    /// The auction under which the balancer counts this viewer. `None` during the handshake.
     auction: Option<String>,
     session: String,
     shown: Option<Arc<Place>>,
     ufrags: Vec<String>,
-    /// Its own user fragment.
+    /// The viewer's username fragment.
     peer: String,
     addresses: Vec<Path>,
 }
@@ -55,7 +53,7 @@ struct Table {
 }
 
 impl Table {
-    /// A viewer has done with an address, which may have become another's since.
+    /// Releases a viewer's path. The route is kept if another viewer has claimed it since.
     fn give_up(&mut self, address: Path, viewer: u64, streams: &Streams) {
         if self.addresses.get(&address) == Some(&viewer) {
             self.addresses.remove(&address);
@@ -66,7 +64,7 @@ impl Table {
     }
 }
 
-/// Who is where. Shared by the reader, the lanes, and `Media`.
+/// The routing table for viewers, shared by the socket readers, the workers and `Media`.
 pub(crate) struct Edge {
     table: Mutex<Table>,
     lanes: Vec<SyncSender<Input>>,
@@ -75,7 +73,7 @@ pub(crate) struct Edge {
 }
 
 impl Edge {
-    /// `lanes`: the media lanes, then the joins lane.
+    /// `workers` holds the queues of the send workers, followed by that of the handshake worker.
     pub(crate) fn new(lanes: Vec<SyncSender<Input>>, viewers_max: usize, streams: Arc<Streams>) -> Edge {
         let table = Table {
             spread: Spread::new(lanes.len() - 1),
@@ -93,18 +91,17 @@ impl Edge {
         }
     }
 
-    /// Number of media lanes.
+    /// Number of send workers, which is also the index of the handshake worker.
     pub(crate) fn media_lanes(&self) -> usize {
         self.lanes.len() - 1
     }
 
-    /// Connections over TCP.
     pub(crate) fn streams(&self) -> &Streams {
         &self.streams
     }
 
-    /// Makes room for a viewer that will join by our `ufrag`, its own being `peer`; gives its number. It belongs to the joins
-    /// lane.
+    /// Registers a viewer with the handshake worker and returns its number. `ufrag` is the local username fragment and
+    /// `peer` the viewer's.
     pub(crate) fn admit(&self, session: &str, ufrag: &str, peer: &str) -> Result<u64, MediaError> {
         let mut table = self.table.lock();
         if table.slots.len() >= self.viewers_max {
@@ -130,42 +127,40 @@ impl Edge {
         Ok(viewer)
     }
 
-    /// A lane has too much to send, or no longer: newcomers go to others, and nowhere here when all have.
+    /// New viewers avoid an overloaded worker, and are refused if all workers are overloaded.
     pub(crate) fn strain(&self, lane: usize, is_strained: bool) {
         self.table.lock().spread.strain(lane, is_strained);
     }
 
-    /// No viewer is here, or on its way.
+    /// Whether no viewer is connected or connecting.
     pub(crate) fn is_empty(&self) -> bool {
         self.table.lock().slots.is_empty()
     }
 
-    /// The viewer of a session.
+    /// The number of a session's viewer.
     pub(crate) fn find(&self, session: &str) -> Option<u64> {
         self.table.lock().sessions.get(session).copied()
     }
 
-    /// Where a viewer's picture will be found.
     pub(crate) fn show(&self, viewer: u64, shown: &Arc<Place>) {
         if let Some(slot) = self.table.lock().slots.get_mut(&viewer) {
             slot.shown = Some(shown.clone());
         }
     }
 
-    /// Where the picture of a session's viewer is.
     pub(crate) fn shown(&self, session: &str) -> Option<Arc<Place>> {
         let table = self.table.lock();
         let viewer = table.sessions.get(session)?;
         table.slots.get(viewer)?.shown.clone()
     }
 
-    /// A viewer's own user fragment.
+    /// The viewer's username fragment.
     pub(crate) fn peer(&self, viewer: u64) -> Option<String> {
         self.table.lock().slots.get(&viewer).map(|slot| slot.peer.clone())
     }
 
-    /// ICE restarts: another user fragment for a viewer, and its own new one. The pair that it has goes on until it chose
-    /// another. False: there is no such viewer.
+    /// Registers the username fragments of an ICE restart. The old pair keeps working until a new one is nominated.
+    /// Returns false for an unknown viewer.
     pub(crate) fn restart(&self, viewer: u64, peer: &str, ufrag: &str) -> bool {
         let mut table = self.table.lock();
         let Some(slot) = table.slots.get_mut(&viewer) else {
@@ -181,7 +176,7 @@ impl Edge {
         true
     }
 
-    /// The viewer proved that it is at the other end of this way.
+    /// Routes an authenticated path to the viewer.
     pub(crate) fn prove(&self, viewer: u64, address: Path) {
         let mut table = self.table.lock();
         let Some(slot) = table.slots.get_mut(&viewer) else {
@@ -194,14 +189,14 @@ impl Edge {
         if let Some(gone) = moved.filter(|moved| *moved != address) {
             table.give_up(gone, viewer, &self.streams);
         }
-        // Again with each check: somebody else may have claimed it in between.
+        // Insert on every check, because another viewer may have claimed the address in between.
         table.addresses.insert(address, viewer);
         if let Path::Tcp { connection, .. } = address {
             self.streams.prove(connection);
         }
     }
 
-    /// The viewer moves to a media lane; gives which. None: there is no such viewer any more.
+    /// Assigns a connected viewer to a send worker and returns its index. `None` if the viewer has been removed.
     pub(crate) fn open(&self, viewer: u64, auction: &str) -> Option<usize> {
         let mut table = self.table.lock();
         let Table { spread, slots, .. } = &mut *table;
@@ -213,7 +208,7 @@ impl Edge {
         Some(slot.lane)
     }
 
-    /// The viewer is gone.
+    /// Removes a viewer and all its routes.
     pub(crate) fn forget(&self, viewer: u64) {
         let mut table = self.table.lock();
         let Some(slot) = table.slots.remove(&viewer) else {
@@ -231,13 +226,13 @@ impl Edge {
         }
     }
 
-    /// Gives an input to the lane that owns the viewer. False: no such viewer, or its lane is full.
+    /// Queues an input for the viewer's worker. Returns false if the viewer is unknown or the queue is full.
     pub(crate) fn give(&self, viewer: u64, input: Input) -> bool {
         let lane = self.table.lock().slots.get(&viewer).map(|slot| slot.lane);
         lane.is_some_and(|lane| self.offer(lane, input))
     }
 
-    /// Offers an input to a lane without waiting.
+    /// Queues an input without blocking. Returns false if it was dropped.
     pub(crate) fn offer(&self, lane: usize, input: Input) -> bool {
         match self.lanes[lane].try_send(input) {
             Ok(()) => true,
@@ -249,12 +244,12 @@ impl Edge {
         }
     }
 
-    /// Gives an input to a lane, waiting for room. Only for what mustn't be lost, and never from a media lane.
+    /// Queues an input that must not be lost, blocking if necessary. Must not be called from a send worker.
     pub(crate) fn send(&self, lane: usize, input: Input) -> bool {
         self.lanes[lane].send(input).is_ok()
     }
 
-    /// A datagram came: it goes to the lane of whose it is, and nowhere if it is nobody's.
+    /// Passes a datagram to its viewer's worker, or drops it if it matches no viewer.
     pub(crate) fn take(&self, from: Path, bytes: &[u8]) {
         if let Some(viewer) = self.route(from, bytes) {
             let bytes = Bytes::copy_from_slice(bytes);
@@ -272,7 +267,7 @@ impl Edge {
     }
 }
 
-/// Reads the socket until it is told to stop.
+/// Reads and dispatches datagrams until `stop` is cancelled.
 pub(crate) async fn read(socket: Socket, edge: Arc<Edge>, stop: CancellationToken) {
     let mut buffer = vec![0; DATAGRAM_MAX];
     loop {
@@ -280,7 +275,7 @@ pub(crate) async fn read(socket: Socket, edge: Arc<Edge>, stop: CancellationToke
             received = socket.receive(&mut buffer) => received,
             () = stop.cancelled() => return,
         };
-        // An ICMP answer to a datagram of ours shows up as an error here; it is no reason to stop.
+        // ICMP errors caused by earlier sends surface here and are not fatal.
         let Ok((length, from)) = received else { continue };
         edge.take(Path::Udp(from), &buffer[..length]);
     }

@@ -1,4 +1,4 @@
-//! A viewer's ICE agent, made by hand: it says what a test wants, and hears all that comes.
+//! A minimal ICE agent that lets a test send arbitrary datagrams and observe every response.
 
 #![allow(dead_code, unreachable_pub)]
 
@@ -21,10 +21,10 @@ pub fn offer(ufrag: &str, password: &str) -> String {
     )
 }
 
-/// The password of every agent here.
+/// The ICE password of every test agent.
 pub const OWN: &str = "0123456789abcdef012345";
 
-/// A viewer's credentials: the node's, and its own user fragment.
+/// The node's ICE credentials for one session, and the agent's own username fragment.
 #[derive(Clone)]
 pub struct Agent {
     pub ufrag: String,
@@ -32,7 +32,7 @@ pub struct Agent {
     pub own: String,
 }
 
-/// A STUN message, signed.
+/// Encodes a STUN message with `MESSAGE-INTEGRITY`.
 fn message(kind: [u8; 2], transaction: &[u8], attributes: &[(u16, &[u8])], password: &str) -> Vec<u8> {
     let mut body = Vec::new();
     for (kind, bytes) in attributes {
@@ -42,7 +42,7 @@ fn message(kind: [u8; 2], transaction: &[u8], attributes: &[(u16, &[u8])], passw
         body.resize(body.len().next_multiple_of(4), 0);
     }
     let mut bytes = kind.to_vec();
-    // The length that is signed has the signature in it.
+    // The signed length includes the integrity attribute.
     bytes.extend_from_slice(&(body.len() as u16 + 24).to_be_bytes());
     bytes.extend_from_slice(&COOKIE);
     bytes.extend_from_slice(transaction);
@@ -60,7 +60,7 @@ fn value<'a>(text: &'a str, name: &str) -> &'a str {
     found.unwrap_or_else(|| panic!("no {name} in {text}"))
 }
 
-/// Where an answer says that one may come: transport, address.
+/// The transport and address of each candidate in an SDP.
 pub fn candidates(text: &str) -> Vec<(String, SocketAddr)> {
     let lines = text.lines().filter_map(|line| line.strip_prefix("a=candidate:"));
     lines
@@ -81,7 +81,7 @@ impl Agent {
         }
     }
 
-    /// A binding request that chooses the pair; gives its transaction too.
+    /// A nominating binding request and its transaction id.
     pub fn check(&self) -> ([u8; 12], Vec<u8>) {
         let transaction: [u8; 12] = rand::random();
         let user = format!("{}:{}", self.ufrag, self.own);
@@ -96,7 +96,7 @@ impl Agent {
     }
 }
 
-/// A viewer's end.
+/// The viewer's socket.
 pub enum End {
     Udp(UdpSocket),
     Tcp(TcpStream),
@@ -127,7 +127,7 @@ impl End {
         }
     }
 
-    /// The next datagram that is wanted.
+    /// Receives datagrams until one satisfies `wanted`.
     pub fn receive(&mut self, what: &str, wanted: impl Fn(&[u8]) -> bool) -> Vec<u8> {
         loop {
             let mut bytes = vec![0; 2_048];
@@ -148,25 +148,25 @@ impl End {
         }
     }
 
-    /// Checks, and waits for the answer to just this check.
+    /// Sends a check and waits for its response.
     pub fn connect(&mut self, agent: &Agent) {
         let (transaction, bytes) = agent.check();
         self.send(&bytes);
         self.receive("an answer", |b| b.starts_with(&[1, 1]) && b[8..20] == transaction);
     }
 
-    /// Waits until the node asks whether we are here, and says so.
+    /// Waits for the node's path challenge and responds to it.
     pub fn confirm(&mut self) {
         let question = self.receive("a question", |bytes| bytes.starts_with(&[0, 1]));
         self.send(&message([1, 1], &question[8..20], &[], OWN));
     }
 
-    /// Waits for a part of the node's handshake.
+    /// Waits for a DTLS handshake record.
     pub fn handshake(&mut self) {
         self.receive("a handshake", |bytes| bytes.first() == Some(&22));
     }
 
-    /// Nothing came so far.
+    /// Asserts that no datagram is waiting.
     #[track_caller]
     pub fn is_silent(&self) {
         let End::Udp(socket) = self else {

@@ -1,7 +1,6 @@
-//! A viewer's transport, made by hand: its handshake is real, and what it sends besides is what a test wants.
+//! A viewer with a real DTLS handshake whose flights a test can intercept, and which can send arbitrary SRTCP.
 //!
-//! The node starts the handshake, so this end is the server's (`rtc::dtls`). Whatever it is to answer can be had before it is
-//! sent, record by record.
+//! The node is the DTLS client, so this side is the server.
 
 use super::agent::{Agent, End, OWN, V4, candidates, offer};
 use super::is_media;
@@ -20,27 +19,27 @@ use std::sync::Arc;
 use std::time::Instant;
 use tokio::task::block_in_place;
 
-/// DTLS speaks to this stand-in; the socket knows where the node is.
+/// Placeholder address for the DTLS endpoint. The socket has the real one.
 const NODE: SocketAddr = SocketAddr::new(V4, 9);
-/// A record's own head. Its last two bytes are the record's length.
+/// Length of a DTLS record header. Its last two bytes are the record's length.
 pub(crate) const HEAD: usize = 13;
-/// The kind of the message with which a server really answers; before it, it only makes sure that somebody is there.
+/// Handshake type of ServerHello, which follows the HelloVerifyRequest exchange.
 const SERVER_HELLO: u8 = 2;
 
-/// See the file's top.
+/// A viewer under a test's direct control.
 pub(crate) struct Insider {
     pub(crate) end: End,
     pub(crate) session: String,
-    /// The node's stream of pictures.
+    /// SSRC of the node's video.
     pub(crate) ssrc: u32,
     agent: Agent,
     dtls: Endpoint,
     seals: Option<Context>,
-    /// The newest number of a record that was made up: far above those of the real ones.
+    /// Sequence number of the last injected record, far above those of the real records.
     number: u32,
 }
 
-/// This end of the handshake, and the fingerprint of its certificate.
+/// A DTLS server endpoint and its certificate's fingerprint.
 fn server() -> (Endpoint, String) {
     let provider = rtc::crypto::default_provider().unwrap();
     let certificate = Certificate::generate_self_signed(vec!["insider".to_string()], provider.crypto()).unwrap();
@@ -60,7 +59,7 @@ fn server() -> (Endpoint, String) {
 }
 
 impl Insider {
-    /// Asks to watch an auction, and connects.
+    /// Sends a WHEP offer and completes an ICE check.
     pub(crate) async fn join(media: &Media, auction: &str) -> Insider {
         let (dtls, print) = server();
         let offer = offer("mine", OWN).replace(&["3C"; 32].join(":"), &print);
@@ -82,7 +81,7 @@ impl Insider {
         }
     }
 
-    /// Takes the next part of the node's handshake. Gives what is to be answered, and whether the handshake is through with it.
+    /// Processes the node's next DTLS datagram. Returns the reply flight and whether the handshake is complete.
     fn next(&mut self) -> (Vec<Vec<u8>>, bool) {
         let is_dtls = |bytes: &[u8]| matches!(bytes.first(), Some(20..=63));
         let part = self.end.receive("a part of the handshake", is_dtls);
@@ -98,7 +97,7 @@ impl Insider {
         (flight, is_through)
     }
 
-    /// Goes on until its hello is due; gives that flight, which nobody has sent yet, record by record.
+    /// Runs the handshake up to the ServerHello flight and returns its records unsent.
     pub(crate) fn hello(&mut self) -> Vec<Vec<u8>> {
         loop {
             let (flight, _) = self.next();
@@ -109,7 +108,7 @@ impl Insider {
         }
     }
 
-    /// Goes on until the handshake is through.
+    /// Completes the handshake.
     pub(crate) fn open(&mut self) {
         loop {
             let (flight, is_through) = self.next();
@@ -134,7 +133,7 @@ impl Insider {
         self.seals = Some(Context::new(key, salt, profile, None, None, provider.crypto()).unwrap());
     }
 
-    /// Sends records, each under a number of its own: one that seems to have come before is thrown away unread.
+    /// Sends records with fresh sequence numbers, so that replay detection does not discard them.
     pub(crate) fn send_anew(&mut self, records: Vec<Vec<u8>>) {
         for mut record in records {
             self.number += 1;
@@ -145,18 +144,18 @@ impl Insider {
         }
     }
 
-    /// Feedback as the node can open it.
+    /// Protects an RTCP packet with the session's keys.
     pub(crate) fn seal(&mut self, feedback: &[u8]) -> Vec<u8> {
         self.seals.as_mut().unwrap().encrypt_rtcp(feedback).unwrap().to_vec()
     }
 
-    /// Waits for pictures that left the node after it had taken all that was sent so far.
+    /// Waits for video that the node sent after processing everything sent so far.
     pub(crate) fn sees(&mut self) {
         self.end.connect(&self.agent);
         self.end.receive("a picture", is_media);
     }
 
-    /// Says goodbye. The node ends the connection, which an alert tells, and answers no check that comes after.
+    /// Sends an RTCP BYE and asserts that the node closes with a DTLS alert instead of answering the next check.
     pub(crate) fn leave(&mut self) {
         let goodbye = self.seal(&[0x81, 203, 0, 1, 0, 0, 0, 1]);
         self.end.send(&goodbye);
@@ -168,7 +167,7 @@ impl Insider {
     }
 }
 
-/// The records of some datagrams.
+/// Splits datagrams into DTLS records.
 fn records(flight: &[Vec<u8>]) -> Vec<Vec<u8>> {
     let mut records = Vec::new();
     for mut rest in flight.iter().map(Vec::as_slice) {

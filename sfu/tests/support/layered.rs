@@ -1,7 +1,7 @@
-//! A seller whose picture goes out in three sizes at once, and a viewer that looks at how they are joined.
+//! A simulcast publisher with three layers, and a viewer that checks the continuity of layer switches.
 //!
-//! The pictures are hand-made: a VP8 header with a size, and as many bytes as the layer's rate asks for. Each layer counts its
-//! packets, its pictures and its time from its own beginning, as browsers do.
+//! Frames are synthetic: a VP8 header with a resolution, padded to the layer's bitrate. As in browsers, each layer has
+//! its own sequence numbers, picture ids and timestamps.
 
 #![allow(dead_code)]
 
@@ -31,9 +31,9 @@ use webrtc::peer_connection::{
     configure_simulcast_extension_headers, configure_twcc_receiver_only,
 };
 
-/// Name, rows, and bits a second of each layer.
+/// RID, height and bits per second of each layer.
 pub(crate) const LAYERS: [(&str, u16, usize); 3] = [("q", 180, 150_000), ("h", 360, 500_000), ("f", 720, 1_500_000)];
-/// Pictures a second, and from keyframe to keyframe.
+/// Frames per second and per GOP.
 const FPS: usize = 20;
 const GROUP: usize = 20;
 
@@ -90,7 +90,7 @@ struct Peer {
 }
 
 impl Peer {
-    /// `again`: retransmissions in a stream of their own.
+    /// `rtx` enables RTX.
     async fn build(again: bool) -> Peer {
         let mut engine = MediaEngine::default();
         engine
@@ -152,12 +152,12 @@ impl Peer {
     }
 }
 
-/// A seller with three layers.
+/// A publisher with three layers.
 pub(crate) struct Seller {
     connection: Arc<dyn PeerConnection>,
-    /// By layer: it is sent.
+    /// Whether each layer is being sent.
     pub(crate) on: Arc<[AtomicBool; 3]>,
-    /// Its answer, for who wants to read it.
+    /// The node's SDP answer.
     pub(crate) answer: String,
     task: JoinHandle<()>,
 }
@@ -165,7 +165,7 @@ pub(crate) struct Seller {
 fn picture(layer: usize, number: usize) -> Bytes {
     let (_, rows, rate) = LAYERS[layer];
     let key = number.is_multiple_of(GROUP);
-    // A keyframe is as large as four others.
+    // A keyframe is four times the size of a delta frame.
     let bytes = rate / 8 / FPS * GROUP / (GROUP + 3) * if key { 4 } else { 1 };
     let mut frame = BytesMut::zeroed(bytes);
     frame[0] = u8::from(!key);
@@ -177,7 +177,7 @@ fn picture(layer: usize, number: usize) -> Bytes {
     frame.freeze()
 }
 
-/// Packets of so many pictures of a layer, of whole groups.
+/// Packets in `frames` frames of a layer, which must be whole GOPs.
 pub(crate) fn packets(layer: usize, pictures: usize) -> usize {
     assert!(pictures.is_multiple_of(GROUP), "whole groups only");
     let packets = |number| packetise(&picture(layer, number), 0).len();
@@ -185,7 +185,7 @@ pub(crate) fn packets(layer: usize, pictures: usize) -> usize {
 }
 
 impl Seller {
-    /// Publishes by `answer`, which gives an offer to a node.
+    /// Starts publishing. `answer` exchanges the offer with a node.
     pub(crate) async fn start<A: Future<Output = String>>(answer: impl FnOnce(String) -> A) -> Seller {
         let mut peer = Peer::build(false).await;
         let ssrcs: Vec<u32> = LAYERS.iter().map(|_| rand::random()).collect();
@@ -229,7 +229,7 @@ impl Seller {
 
 async fn send(track: Arc<TrackLocalStaticRTP>, ssrcs: Vec<u32>, (mid, rid): (u8, u8), on: Arc<[AtomicBool; 3]>) {
     let mut pace = tokio::time::interval(Duration::from_millis(1_000 / FPS as u64));
-    // Sequence number, RTP time and picture number of each layer.
+    // Sequence number, RTP timestamp and picture id of each layer.
     let mut counts: Vec<(u16, u32, u16)> = ssrcs.iter().map(|_| rand::random()).collect();
     for number in 0.. {
         pace.tick().await;
@@ -265,23 +265,23 @@ async fn send(track: Arc<TrackLocalStaticRTP>, ssrcs: Vec<u32>, (mid, rid): (u8,
     }
 }
 
-/// What a viewer has seen.
+/// What a viewer has received.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Seen {
-    /// Whole pictures.
+    /// Complete frames.
     pub(crate) pictures: u64,
-    /// Rows of the newest keyframe, and of each one that differed from the one before.
+    /// Height of the latest keyframe, and the sequence of distinct heights.
     pub(crate) rows: u16,
     pub(crate) steps: Vec<u16>,
-    /// Packets that are missing, whatever was asked for.
+    /// Packets still missing.
     pub(crate) missing: u64,
-    /// Pictures whose number isn't the next, or whose time went back or leapt: what a decoder would notice.
+    /// Discontinuities in picture ids or timestamps, which a decoder would notice.
     pub(crate) noticed: Vec<String>,
-    /// Bytes of packets.
+    /// Payload bytes.
     pub(crate) bytes: u64,
 }
 
-/// A viewer that gives feedback.
+/// A viewer that sends NACKs and TWCC feedback.
 pub(crate) struct Watcher {
     connection: Arc<dyn PeerConnection>,
     pub(crate) session: String,
@@ -290,7 +290,7 @@ pub(crate) struct Watcher {
 }
 
 impl Watcher {
-    /// Watches by `answer`, which gives an offer to a node, and gives session and answer.
+    /// Starts viewing. `answer` exchanges the offer with a node and returns the session and the SDP answer.
     pub(crate) async fn start<A: Future<Output = (String, String)>>(answer: impl FnOnce(String) -> A) -> Watcher {
         let mut peer = Peer::build(true).await;
         let init = RTCRtpTransceiverInit {
@@ -318,7 +318,7 @@ impl Watcher {
         }
     }
 
-    /// Waits until what was seen fulfils a condition.
+    /// Waits until the statistics satisfy `met`.
     pub(crate) async fn until(&self, what: &str, met: impl Fn(&Seen) -> bool) -> Seen {
         let mut seen = self.seen.clone();
         let met = within(what, seen.wait_for(|seen| met(seen))).await;
@@ -333,7 +333,7 @@ impl Watcher {
 
 async fn look(track: Arc<dyn TrackRemote>, told: watch::Sender<Seen>) {
     let mut frames = Frames::default();
-    // Of the newest picture, in the order of packets: its time and its number.
+    // Timestamp and picture id of the newest frame.
     let mut newest: Option<(u32, u16)> = None;
     while let Some(event) = track.poll().await {
         let TrackRemoteEvent::OnRtpPacket(packet) = event else {
@@ -363,11 +363,11 @@ async fn look(track: Arc<dyn TrackRemote>, told: watch::Sender<Seen>) {
                 header.timestamp.wrapping_sub(time) as i32,
                 picture.wrapping_sub(number) & 0x7fff,
             );
-            // What comes again, or late, was looked at when its neighbours came.
+            // Skip further packets of the same frame, and late or retransmitted ones.
             if later <= 0 && next == 0 || next > 0x4000 {
                 return;
             }
-            // A picture lasts 4,500 ticks; one that was lost whole is no leap yet.
+            // A frame lasts 4,500 ticks. A step of up to two frames is allowed.
             if !(1..=2 * 4_500).contains(&later) || next != 1 {
                 let line = format!("picture {number} at {time}, then {picture} after {later}");
                 seen.noticed.push(line);

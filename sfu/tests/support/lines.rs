@@ -1,6 +1,7 @@
-//! Lines between nodes, and to sellers and viewers: each with its weather, its witness, and an end.
+//! Emulated links between nodes, and to publishers and viewers, with impairments, packet counters and failure
+//! injection.
 //!
-//! A node that is cut off is as good as a machine without power: nothing of it arrives, and nobody is told so.
+//! A killed node behaves like a machine that lost power: its packets and calls vanish without an error.
 
 use super::{Direct, Node, port_of};
 use async_trait::async_trait;
@@ -15,9 +16,9 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// A keyframe ask in a trunk's datagram; no other frame has this length.
+/// Size of a trunk keyframe request, which no other frame shares.
 const KEYFRAME_ASK: usize = 42;
-/// A datagram of a trunk that is longer carries media, any shorter one doesn't (of sound only silence, which a picture has company of).
+/// Longer trunk datagrams carry video. The test audio is silence and stays below this size.
 const MEDIA_MIN: usize = 100;
 
 fn dead() -> Weather {
@@ -27,7 +28,7 @@ fn dead() -> Weather {
     }
 }
 
-/// What a parent sent to a child.
+/// Video that a parent sent to a child.
 #[derive(Default)]
 pub struct Flow {
     pub datagrams: AtomicU64,
@@ -40,18 +41,18 @@ struct Line {
     flow: Arc<Flow>,
 }
 
-/// All lines of a small world, by (child, parent).
+/// All links of a test cluster, by (child, parent).
 pub struct Lines {
     weather: fn(u64, u64) -> Weather,
     lines: tokio::sync::Mutex<HashMap<(u64, u64), Line>>,
     keyframe_asks: Arc<AtomicU64>,
     dead: watch::Sender<BTreeSet<u64>>,
-    /// No UDP comes from these nodes.
+    /// Nodes whose outgoing media is dropped.
     muted: Mutex<BTreeSet<u64>>,
 }
 
 impl Lines {
-    /// `weather`: between two nodes, one way.
+    /// `weather` gives the one-way impairments from one node to another.
     pub fn new(weather: fn(u64, u64) -> Weather) -> Arc<Lines> {
         Arc::new(Lines {
             weather,
@@ -62,7 +63,7 @@ impl Lines {
         })
     }
 
-    /// A node on these lines.
+    /// Starts a node that reaches its peers over these links.
     pub async fn node(self: &Arc<Lines>, id: u64, region: &str) -> Node {
         let control = Arc::new(OnLines {
             me: id,
@@ -78,7 +79,7 @@ impl Lines {
         Node::start_as(options, control).await
     }
 
-    /// From now on a node hears nobody, and nobody it.
+    /// Cuts a node off in both directions.
     pub async fn kill(&self, node: u64) {
         self.dead.send_if_modified(|dead| dead.insert(node));
         for ((child, parent), line) in self.lines.lock().await.iter() {
@@ -89,17 +90,17 @@ impl Lines {
         }
     }
 
-    /// From now on nothing comes by a node's new trunks, though it answers calls.
+    /// Drops all media on a node's future trunks, while its gRPC service keeps responding.
     pub fn mute(&self, node: u64) {
         self.muted.lock().unwrap().insert(node);
     }
 
-    /// Asks for keyframes on all trunks so far.
+    /// Keyframe requests on all trunks so far.
     pub fn keyframe_asks(&self) -> u64 {
         self.keyframe_asks.load(Ordering::Relaxed)
     }
 
-    /// Media that nodes of `from` sent to nodes of `to`: datagrams and bytes.
+    /// Datagrams and bytes of video that the `from` nodes sent to the `to` nodes.
     pub async fn media(&self, from: &[u64], to: &[u64]) -> (u64, u64) {
         let lines = self.lines.lock().await;
         let between = lines.iter().filter(|((c, p), _)| from.contains(p) && to.contains(c));
@@ -111,7 +112,7 @@ impl Lines {
         })
     }
 
-    /// Where parent and child are to send to in place of each other's trunks.
+    /// The proxy addresses that the parent and the child use in place of each other's trunk address.
     async fn ends(&self, child: (u64, SocketAddr), parent: (u64, SocketAddr)) -> (SocketAddr, SocketAddr) {
         let mut lines = self.lines.lock().await;
         if let Some(line) = lines.get(&(child.0, parent.0)) {
@@ -146,14 +147,14 @@ impl Lines {
         ends
     }
 
-    /// Returns once one of the two is dead.
+    /// Completes once either node is killed.
     async fn cut(&self, one: u64, other: u64) {
         let mut dead = self.dead.subscribe();
         let _ = dead.wait_for(|dead| dead.contains(&one) || dead.contains(&other)).await;
     }
 }
 
-/// A node's calls to others.
+/// A `RelayControl` that routes trunks over the emulated links.
 struct OnLines {
     me: u64,
     inner: TonicControl,
@@ -170,7 +171,7 @@ impl RelayControl for OnLines {
         tokio::select! {
             biased;
             () = self.lines.cut(self.me, peer.node) => {
-                // A call to a dead machine isn't refused: its caller's patience ends.
+                // A call to a dead machine times out instead of being refused.
                 tokio::time::sleep(patience).await;
                 Err(ControlError::Unreachable(peer.node, "no answer".into()))
             }
@@ -191,13 +192,13 @@ impl RelayControl for OnLines {
     }
 }
 
-/// An RTP or RTCP packet as the wire shows it: SRTP leaves the header readable.
+/// A captured RTP or RTCP header, which SRTP does not encrypt.
 #[derive(Clone, Copy, Debug)]
 pub struct Heard {
     pub at: Instant,
-    /// Towards the node.
+    /// Whether the packet travelled towards the node.
     pub to_node: bool,
-    /// First two bytes.
+    /// The first two bytes.
     pub head: [u8; 2],
     pub sequence: u16,
     pub ssrc: u32,
@@ -221,13 +222,13 @@ impl Heard {
         (192..224).contains(&self.head[1])
     }
 
-    /// A picture loss indication: payload-specific feedback of format 1.
+    /// Whether this is a PLI: payload-specific feedback of format 1.
     pub fn asks_keyframe(&self) -> bool {
         self.head[0] & 31 == 1 && self.head[1] == 206
     }
 }
 
-/// A signal whose media goes by a wire that writes down what it carries.
+/// Signaling that routes a session's media through a capturing proxy.
 pub struct Tapped {
     inner: Direct,
     heard: Arc<Mutex<Vec<Heard>>>,
@@ -243,13 +244,13 @@ impl Tapped {
         }
     }
 
-    /// The node at its end is dead.
+    /// Drops all further packets, as if the node had died.
     pub fn cut(&self) {
         let wires = self.wires.lock().unwrap();
         wires.iter().for_each(|wire| wire.change(dead(), dead()));
     }
 
-    /// What the wire carried so far, and goes on to.
+    /// The live packet capture.
     pub fn heard(&self) -> Arc<Mutex<Vec<Heard>>> {
         self.heard.clone()
     }
@@ -258,7 +259,7 @@ impl Tapped {
 #[async_trait]
 impl Signal for Tapped {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
-        // Without candidates in the offer the node can't find a way around the wire.
+        // Strip the candidates so that the node cannot bypass the proxy.
         let sdp = sdp.lines().filter(|line| !line.starts_with("a=candidate"));
         let (answer, session) = self
             .inner

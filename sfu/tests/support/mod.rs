@@ -1,4 +1,4 @@
-//! A small world for media tests: nodes in one process, signals straight into them, and lossy wires between.
+//! The test harness: in-process nodes, signaling without HTTP, and lossy UDP proxies.
 
 #![allow(dead_code, unreachable_pub)]
 
@@ -21,7 +21,7 @@ use tokio::net::UdpSocket;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-/// No wait in these tests is longer; what isn't there by then doesn't come.
+/// Timeout of every wait in these tests.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
 pub async fn within<T>(what: &str, wait: impl Future<Output = T>) -> T {
@@ -30,14 +30,14 @@ pub async fn within<T>(what: &str, wait: impl Future<Output = T>) -> T {
         .unwrap_or_else(|_| panic!("waited in vain: {what}"))
 }
 
-/// Waits until what a viewer has seen fulfils a condition.
+/// Waits until a viewer's statistics satisfy `met`.
 pub async fn until(viewer: &Viewer, what: &str, met: impl Fn(&Seen) -> bool) -> Seen {
     let mut seen = viewer.seen();
     let seen = within(what, seen.wait_for(|seen| met(seen))).await;
     seen.expect("the viewer runs").clone()
 }
 
-/// Waits until a viewer has seen `more` pictures than now.
+/// Waits until a viewer has received `more` further frames.
 pub async fn more_frames(viewer: &Viewer, more: u64) -> Seen {
     let now = viewer.seen().borrow().frames;
     until(viewer, &format!("{more} more frames than {now}"), |seen| {
@@ -46,7 +46,7 @@ pub async fn more_frames(viewer: &Viewer, more: u64) -> Seen {
     .await
 }
 
-/// The end of a test: the viewer has missed nothing, and the seller's stream is the same.
+/// Asserts that the viewer lost nothing and the stream stayed up, then stops everything.
 pub async fn in_peace((mut node, publisher, viewer): (Node, Publisher, Viewer)) {
     let seen = more_frames(&viewer, 20).await;
     assert_eq!((seen.connections, seen.missing), (1, 0), "{seen:?}");
@@ -56,18 +56,18 @@ pub async fn in_peace((mut node, publisher, viewer): (Node, Publisher, Viewer)) 
     node.stop().await;
 }
 
-/// Straight into a node's media plane.
+/// Signaling that calls a node's `Media` directly.
 pub struct Direct {
     pub media: Media,
     pub auction: String,
     pub origin: Option<u64>,
     pub publish: bool,
-    /// Written into answers in place of the node's own port.
+    /// A proxy whose port replaces the node's in answers.
     pub via: Option<SocketAddr>,
-    /// Take one offer only: a publisher that is taken over doesn't come back.
+    /// Accept only one offer, so that a replaced publisher cannot reconnect.
     pub once: bool,
     pub used: AtomicBool,
-    /// A publisher's only way to its node is a wire, which is cut when this is set.
+    /// If present, the publisher's media goes through a proxy that drops everything once this is set.
     pub cut: Option<Arc<AtomicBool>>,
 }
 
@@ -77,7 +77,7 @@ impl Signal for Direct {
         if self.once && self.used.swap(true, Ordering::Relaxed) {
             return Err(MediaClientError::NoAnswer("once".into()));
         }
-        // Without candidates in the offer the node can't find a way around the wire.
+        // Strip the candidates so that the node cannot bypass the proxy.
         let sdp = match self.cut {
             Some(_) => sdp
                 .lines()
@@ -121,7 +121,7 @@ impl Signal for Direct {
     }
 }
 
-/// The port of an answer's host candidate.
+/// The port of an answer's first candidate.
 fn port_of(sdp: &str) -> u16 {
     let candidate = sdp.lines().find(|l| l.starts_with("a=candidate")).expect("a candidate");
     candidate
@@ -131,7 +131,7 @@ fn port_of(sdp: &str) -> u16 {
         .expect("a port")
 }
 
-/// A node: its media plane, its gRPC server, its stream events.
+/// An SFU with its gRPC server and stream events.
 pub struct Node {
     pub id: u64,
     pub media: Media,
@@ -141,7 +141,7 @@ pub struct Node {
     stop: CancellationToken,
 }
 
-/// Gives the trunk another way: the child tells its parent the address of a wire.
+/// A `RelayControl` that gives parents a proxy's address as this node's trunk address.
 pub struct Rewired {
     inner: TonicControl,
     trunk: watch::Receiver<Option<SocketAddr>>,
@@ -175,7 +175,7 @@ impl Node {
             node: id,
             region: region.into(),
             publisher_grace: Duration::from_millis(500),
-            // So each test with two viewers has them on two threads.
+            // With two workers, any test with two viewers uses two threads.
             lanes: 2,
             ..Options::default()
         };
@@ -262,7 +262,7 @@ impl Node {
     }
 }
 
-/// Nodes that know each other.
+/// Starts one node per entry of `regions`, all peers of each other.
 pub async fn nodes(regions: &[&str]) -> Vec<Node> {
     let none = watch::channel(None).1;
     let mut nodes = Vec::new();
@@ -280,15 +280,15 @@ pub fn acquaint(nodes: &[Node]) {
     }
 }
 
-/// A UDP wire towards `target` that loses every `every`-th datagram of those that `counts` picks (0: none). What the
-/// target sends back goes to whoever sent first. `cut`: from then on it loses everything.
+/// A UDP proxy to `target` that drops one in `every` of the datagrams selected by `counts` (none if 0). Once `cut` is
+/// set, it drops everything.
 pub struct Wire {
     pub address: SocketAddr,
     pub carried: Arc<AtomicU64>,
     pub lost: Arc<AtomicU64>,
 }
 
-/// An SRTP packet of media (not RTCP, DTLS or STUN).
+/// Whether this is SRTP, as opposed to RTCP, DTLS or STUN.
 pub fn is_media(bytes: &[u8]) -> bool {
     bytes.len() > 12 && (128..192).contains(&bytes[0]) && !(72..79).contains(&(bytes[1] & 0x7f))
 }
