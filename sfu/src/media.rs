@@ -3,27 +3,27 @@
 mod lease;
 
 use crate::error::unavailable;
-use crate::net::tcp::Streams;
+use crate::net::tcp::TcpConnections;
 use crate::net::udp::Socket;
 use crate::publisher::ingest;
-use crate::publisher::port_pool::Berths;
+use crate::publisher::port_pool::PortPool;
 use crate::publisher::session::Publisher;
 use crate::relay::grpc::{self, RelayControl, RelayServer};
-use crate::relay::socket::Carrier;
-use crate::relay::upstream::{self, Pulling};
-use crate::signaling::candidates::Doors;
+use crate::relay::socket::RelaySocket;
+use crate::relay::upstream::{self, UpstreamContext};
+use crate::signaling::candidates::Candidates;
 use crate::signaling::sdp::Offer;
-use crate::signaling::subscriber_answer::{self, Ours, Ssrcs};
+use crate::signaling::subscriber_answer::{self, LocalParams, Ssrcs};
 use crate::signaling::trickle_ice::{self, Fragment};
 use crate::stream::capture_time::Captured;
-use crate::stream::{Clock, LaneHook, Stage};
+use crate::stream::{MediaClock, StreamHub, WorkerWaker};
 use crate::subscriber::layer_allocator::Choice;
-use crate::subscriber::{Presence, Viewer};
-use crate::transport::Agent;
-use crate::transport::ice_lite::{Identity, LeanViewer, secret};
-use crate::worker::listeners::{self, Ports};
-use crate::worker::mux::Edge;
-use crate::worker::{Input, Lane};
+use crate::subscriber::{Viewer, ViewerGuard};
+use crate::transport::IceCredentials;
+use crate::transport::ice_lite::{DtlsIdentity, IceLiteTransport, secret};
+use crate::worker::listeners::{self, Listeners};
+use crate::worker::mux::ViewerMux;
+use crate::worker::{Input, Worker};
 use crate::{MediaError, Options, Peer, metrics};
 use parking_lot::Mutex;
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
@@ -39,9 +39,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 /// Interval at which expired leases and idle hubs are removed.
-const SWEEP: Duration = Duration::from_millis(250);
+const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval at which a draining node checks for remaining sessions.
-const EMPTY_LOOK: Duration = Duration::from_millis(20);
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The answer to a WHIP or WHEP offer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,60 +99,68 @@ pub struct Media {
 /// State shared by all clones of `Media` and its tasks.
 pub(crate) struct Inner {
     pub(crate) options: Arc<Options>,
-    pub(crate) carrier: Arc<Carrier>,
+    pub(crate) relay: Arc<RelaySocket>,
     pub(crate) publishers: Mutex<HashMap<String, Arc<Publisher>>>,
-    pub(crate) berths: Berths,
+    pub(crate) port_pool: PortPool,
     /// Publication counter. It starts at the Unix time in seconds, so that it keeps increasing across restarts.
     pub(crate) epoch: AtomicU32,
     pub(crate) stop: CancellationToken,
     /// Cancelled when draining begins. Leases on relayed streams are then no longer renewed.
-    retiring: CancellationToken,
+    draining: CancellationToken,
     drain_began: OnceLock<Instant>,
     pub(crate) tasks: TaskTracker,
-    pub(crate) clock: Clock,
-    identity: Arc<Identity>,
-    edge: Arc<Edge>,
-    hooks: Arc<Vec<LaneHook>>,
-    pulling: Arc<Pulling>,
-    stages: Mutex<HashMap<String, Arc<Stage>>>,
+    pub(crate) clock: MediaClock,
+    identity: Arc<DtlsIdentity>,
+    mux: Arc<ViewerMux>,
+    wakers: Arc<Vec<WorkerWaker>>,
+    upstream_context: Arc<UpstreamContext>,
+    hubs: Mutex<HashMap<String, Arc<StreamHub>>>,
     /// Incremented whenever a hub is created.
-    carried: watch::Sender<u64>,
+    hubs_created: watch::Sender<u64>,
     events: mpsc::Sender<StreamEvent>,
-    lanes: Mutex<Vec<JoinHandle<()>>>,
+    workers: Mutex<Vec<JoinHandle<()>>>,
     udp: SocketAddr,
-    doors: Doors,
+    candidates: Candidates,
     trunk: SocketAddr,
 }
 
-fn start_lanes(
+fn start_workers(
     options: &Arc<Options>,
-    ports: &Ports,
-    clock: Clock,
-) -> Result<(Arc<Edge>, Vec<JoinHandle<()>>), MediaError> {
-    let media_lanes = options.lanes.max(1);
-    let (senders, receivers): (Vec<_>, Vec<_>) = (0..=media_lanes)
+    sockets: &Listeners,
+    clock: MediaClock,
+) -> Result<(Arc<ViewerMux>, Vec<JoinHandle<()>>), MediaError> {
+    let send_workers = options.lanes.max(1);
+    let (senders, receivers): (Vec<_>, Vec<_>) = (0..=send_workers)
         .map(|_| sync_channel::<Input>(options.lane_queue.max(16)))
         .unzip();
-    let streams = Arc::new(Streams::new(options));
-    let edge = Arc::new(Edge::new(senders, options.viewers_max, streams.clone()));
-    let exit = Arc::new(ports.exit(streams).map_err(unavailable)?);
+    let tcp = Arc::new(TcpConnections::new(options));
+    let mux = Arc::new(ViewerMux::new(senders, options.viewers_max, tcp.clone()));
+    let egress = Arc::new(sockets.egress(tcp).map_err(unavailable)?);
     let mut threads = Vec::new();
     for (index, inputs) in receivers.into_iter().enumerate() {
-        let joins = index == media_lanes;
-        let name = if joins {
+        let is_handshake_worker = index == send_workers;
+        let name = if is_handshake_worker {
             "media-joins".to_string()
         } else {
             format!("media-lane-{index}")
         };
-        let lane = Lane::new(index, joins, inputs, exit.clone(), edge.clone(), options.clone(), clock);
+        let worker = Worker::new(
+            index,
+            is_handshake_worker,
+            inputs,
+            egress.clone(),
+            mux.clone(),
+            options.clone(),
+            clock,
+        );
         threads.push(
             std::thread::Builder::new()
-                .name(name)
-                .spawn(move || lane.run())
+                .random_id(name)
+                .spawn(move || worker.run())
                 .map_err(unavailable)?,
         );
     }
-    Ok((edge, threads))
+    Ok((mux, threads))
 }
 
 impl Media {
@@ -166,60 +174,60 @@ impl Media {
     ) -> Result<Media, MediaError> {
         metrics::describe();
         let options = Arc::new(options);
-        let clock = Clock(Instant::now());
-        let ports = Ports::bind(&options).map_err(unavailable)?;
+        let clock = MediaClock(Instant::now());
+        let sockets = Listeners::bind(&options).map_err(unavailable)?;
         let trunk = SocketAddr::new(options.ip, options.trunk_port);
-        let trunk = listeners::udp(trunk, options.socket_buffer, false).map_err(unavailable)?;
-        let udp = ports.address().map_err(unavailable)?;
-        let doors = ports.doors(&options).map_err(unavailable)?;
+        let trunk = listeners::bind_udp(trunk, options.socket_buffer, false).map_err(unavailable)?;
+        let udp = sockets.address().map_err(unavailable)?;
+        let candidates = sockets.candidates(&options).map_err(unavailable)?;
         let trunk_addr = trunk.local_addr().map_err(unavailable)?;
-        let (edge, lanes) = start_lanes(&options, &ports, clock)?;
-        let hooks = (0..edge.media_lanes())
-            .map(|lane| {
-                let edge = edge.clone();
-                LaneHook {
-                    call: Box::new(move |stage, call| edge.offer(lane, Input::Call(stage.clone(), call))),
+        let (mux, workers) = start_workers(&options, &sockets, clock)?;
+        let wakers = (0..mux.send_workers())
+            .map(|worker| {
+                let mux = mux.clone();
+                WorkerWaker {
+                    wake: Box::new(move |hub, wakeup| mux.try_send(worker, Input::Wake(hub.clone(), wakeup))),
                 }
             })
             .collect();
         let trunk = Socket::new(trunk).map_err(unavailable)?;
-        let carrier = Arc::new(Carrier::new(trunk, clock, options.trunk_silence));
-        let pulling = Arc::new(Pulling {
+        let relay = Arc::new(RelaySocket::new(trunk, clock, options.trunk_silence));
+        let upstream_context = Arc::new(UpstreamContext {
             options: options.clone(),
-            carrier: carrier.clone(),
+            relay: relay.clone(),
             control,
             peers,
             trunk: options.announced(trunk_addr),
             instance: rand::random(),
-            contacts: Mutex::default(),
+            first_contacts: Mutex::default(),
         });
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
-        ports.serve(&edge, &options, &stop, &tasks).map_err(unavailable)?;
-        tasks.spawn(carrier.clone().run(stop.clone()));
+        sockets.serve(&mux, &options, &stop, &tasks).map_err(unavailable)?;
+        tasks.spawn(relay.clone().run(stop.clone()));
         let epoch = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .map_or(1, |wall| wall.as_secs() as u32);
         let inner = Arc::new(Inner {
-            identity: Arc::new(Identity::generate()?),
+            identity: Arc::new(DtlsIdentity::generate()?),
             options,
-            carrier,
+            relay,
             publishers: Mutex::default(),
-            berths: Berths::default(),
+            port_pool: PortPool::default(),
             epoch: AtomicU32::new(epoch),
             stop,
-            retiring: CancellationToken::new(),
+            draining: CancellationToken::new(),
             drain_began: OnceLock::new(),
             tasks,
             clock,
-            edge,
-            hooks: Arc::new(hooks),
-            pulling,
-            stages: Mutex::default(),
-            carried: watch::channel(0).0,
+            mux,
+            wakers: Arc::new(wakers),
+            upstream_context,
+            hubs: Mutex::default(),
+            hubs_created: watch::channel(0).0,
             events,
-            lanes: Mutex::new(lanes),
+            workers: Mutex::new(workers),
             udp,
-            doors,
+            candidates,
             trunk: trunk_addr,
         });
         inner.tasks.spawn(sweep(Arc::downgrade(&inner), inner.stop.clone()));
@@ -229,84 +237,88 @@ impl Media {
 
     /// Answers a WHIP offer. A second publisher for the same auction takes over with its first packet.
     pub async fn publish(&self, auction: &str, offer: &str) -> Result<Answer, MediaError> {
-        refusal(self.inner.publish(auction, offer).await)
+        count_refusal(self.inner.publish(auction, offer).await)
     }
 
     /// Answers a WHEP offer. If the stream is not up yet, the viewer connects and waits for it. `origin` is the node
     /// that the auction names as the stream's origin.
     pub async fn watch(&self, auction: &str, origin: Option<u64>, offer: &str) -> Result<Answer, MediaError> {
-        refusal(self.inner.watch(auction, origin, offer))
+        count_refusal(self.inner.watch(auction, origin, offer))
     }
 
     /// Sets the origin node and stream id that the auction's events report. Earlier streams are fenced off, even if
     /// some node still offers them. A local publisher that the auction had confirmed is stopped when another node
     /// becomes the origin.
     pub fn set_origin(&self, auction: &str, origin: Option<(u64, &str)>) {
-        let stage = self.inner.stages.lock().get(auction).cloned();
-        let Some(stage) = stage else { return };
+        let hub = self.inner.hubs.lock().get(auction).cloned();
+        let Some(hub) = hub else { return };
         match origin {
-            Some((_, stream)) => stage.fence.lock().up(stream),
-            None => stage.fence.lock().down(),
+            Some((_, stream)) => hub.fence.lock().set_current(stream),
+            None => hub.fence.lock().end_current(),
         }
-        self.inner.set_origin(&stage, origin.map(|(node, _)| node));
+        self.inner.set_origin(&hub, origin.map(|(node, _)| node));
     }
 
     /// The auction's hub, if this node is the origin of `stream`.
-    fn origin(&self, auction: &str, stream: &str) -> Option<Arc<Stage>> {
-        let stage = self.inner.stages.lock().get(auction).cloned()?;
-        let live = stage.live.load_full()?;
-        (live.origin && live.id == stream).then_some(stage)
+    fn origin_hub(&self, auction: &str, stream: &str) -> Option<Arc<StreamHub>> {
+        let hub = self.inner.hubs.lock().get(auction).cloned()?;
+        let live = hub.live.load_full()?;
+        (live.origin && live.id == stream).then_some(hub)
     }
 
     /// Whether this node is the origin of `stream`.
     pub fn takes_in(&self, auction: &str, stream: &str) -> bool {
-        self.origin(auction, stream).is_some()
+        self.origin_hub(auction, stream).is_some()
     }
 
     /// Stops the local publisher of a stream that the auction considers down, possibly because another node reported
     /// it. The seller then republishes, which raises a new `StreamEvent::Up`.
     pub fn give_up(&self, auction: &str, stream: &str) {
-        let Some(stage) = self.origin(auction, stream) else {
+        let Some(hub) = self.origin_hub(auction, stream) else {
             return;
         };
-        if let Some(held) = stage.publisher.lock().as_ref() {
+        if let Some(local) = hub.publisher.lock().as_ref() {
             tracing::info!(auction, stream, "stopping the publisher: its stream was declared down");
-            held.stop.cancel();
+            local.stop.cancel();
         }
     }
 
     /// Changes whenever this node starts carrying another auction's stream (see `stats`). The caller must keep
     /// `set_origin` up to date for that auction from then on.
     pub fn carried(&self) -> watch::Receiver<u64> {
-        self.inner.carried.subscribe()
+        self.inner.hubs_created.subscribe()
     }
 
     /// Applies trickled candidates or an ICE restart (`application/trickle-ice-sdpfrag`).
     pub async fn patch(&self, session: &str, fragment: &str) -> Result<Option<String>, MediaError> {
-        let fragment = refusal(Fragment::parse(fragment, self.inner.options.sdp_max))?;
-        if let Some(viewer) = self.inner.edge.find(session) {
-            return refusal(self.inner.patch_viewer(viewer, &fragment));
+        let fragment = count_refusal(Fragment::parse(fragment, self.inner.options.sdp_max))?;
+        if let Some(viewer) = self.inner.mux.find_session(session) {
+            return count_refusal(self.inner.patch_viewer(viewer, &fragment));
         }
         let publisher = self.inner.publishers.lock().get(session).cloned();
         let publisher = publisher.ok_or(MediaError::NotFound)?;
-        refusal(publisher.patch(fragment).await)
+        count_refusal(publisher.patch(fragment).await)
     }
 
     /// Sets a viewer's simulcast layer preference, which applies until it is set again.
     pub fn choose(&self, session: &str, choice: Choice) -> Result<(), MediaError> {
-        let viewer = self.inner.edge.find(session).ok_or(MediaError::NotFound);
-        let viewer = refusal(viewer)?;
-        if self.inner.edge.give(viewer, Input::Choose { viewer, choice }) {
+        let viewer = self.inner.mux.find_session(session).ok_or(MediaError::NotFound);
+        let viewer = count_refusal(viewer)?;
+        if self
+            .inner
+            .mux
+            .send_to_viewer(viewer, Input::SetLayer { viewer, choice })
+        {
             Ok(())
         } else {
-            refusal(Err(MediaError::Busy("lane")))
+            count_refusal(Err(MediaError::Busy("lane")))
         }
     }
 
     /// Ends a publisher's or viewer's session.
     pub async fn end(&self, session: &str) -> Result<(), MediaError> {
-        if let Some(viewer) = self.inner.edge.find(session) {
-            self.inner.edge.give(viewer, Input::Leave { viewer });
+        if let Some(viewer) = self.inner.mux.find_session(session) {
+            self.inner.mux.send_to_viewer(viewer, Input::Close { viewer });
             return Ok(());
         }
         let publisher = self.inner.publishers.lock().get(session).cloned();
@@ -316,13 +328,13 @@ impl Media {
 
     /// The capture time mapping for a viewer. `None` if the session is unknown or has no video yet.
     pub fn captured(&self, session: &str) -> Option<Captured> {
-        self.inner.edge.shown(session)?.captured(self.inner.clock)
+        self.inner.mux.timeline(session)?.captured(self.inner.clock)
     }
 
     /// Counters for every stream that this node carries.
     pub fn stats(&self) -> Vec<StreamStats> {
-        let stages: Vec<Arc<Stage>> = self.inner.stages.lock().values().cloned().collect();
-        let mut stats: Vec<StreamStats> = stages.iter().map(|stage| stage_stats(stage)).collect();
+        let hubs: Vec<Arc<StreamHub>> = self.inner.hubs.lock().values().cloned().collect();
+        let mut stats: Vec<StreamStats> = hubs.iter().map(|hub| stream_stats(hub)).collect();
         stats.sort_by(|a, b| a.auction.cmp(&b.auction));
         stats
     }
@@ -346,14 +358,14 @@ impl Media {
     /// this node continue to be served.
     pub fn retire(&self) {
         self.inner.drain_began.get_or_init(Instant::now);
-        self.inner.retiring.cancel();
+        self.inner.draining.cancel();
     }
 
     /// Waits until all viewers and publishers have disconnected, at most `timeout`. Clients that were notified of the
     /// shutdown connect to another node before they leave.
-    pub async fn emptied(&self, patience: Duration) {
-        let is_empty = || self.inner.edge.is_empty() && self.inner.publishers.lock().is_empty();
-        poll_until(patience, is_empty).await;
+    pub async fn emptied(&self, timeout: Duration) {
+        let is_empty = || self.inner.mux.is_empty() && self.inner.publishers.lock().is_empty();
+        poll_until(timeout, is_empty).await;
     }
 
     /// Waits until all publishers have disconnected, at most `timeout`.
@@ -365,17 +377,17 @@ impl Media {
     pub async fn shutdown(&self) {
         self.inner.stop.cancel();
         self.inner.tasks.close();
-        let stages: Vec<Arc<Stage>> = self.inner.stages.lock().drain().map(|(_, stage)| stage).collect();
-        stages.iter().for_each(|stage| stage.stop.cancel());
-        let edge = self.inner.edge.clone();
-        let lanes = std::mem::take(&mut *self.inner.lanes.lock());
+        let hubs: Vec<Arc<StreamHub>> = self.inner.hubs.lock().drain().map(|(_, hub)| hub).collect();
+        hubs.iter().for_each(|hub| hub.stop.cancel());
+        let mux = self.inner.mux.clone();
+        let workers = std::mem::take(&mut *self.inner.workers.lock());
         let ended = tokio::task::spawn_blocking(move || {
             // The handshake worker stops first, because it passes viewers to the others.
-            for lane in (0..=edge.media_lanes()).rev() {
-                edge.send(lane, Input::Stop);
+            for worker in (0..=mux.send_workers()).rev() {
+                mux.send(worker, Input::Stop);
             }
-            for lane in lanes {
-                let _ = lane.join();
+            for worker in workers {
+                let _ = worker.join();
             }
         });
         let _ = ended.await;
@@ -383,20 +395,20 @@ impl Media {
     }
 
     pub(crate) async fn subscribe(&self, request: SubscribeRequest) -> Result<SubscribeReply, MediaError> {
-        refusal(self.inner.subscribe(request).await)
+        count_refusal(self.inner.subscribe(request).await)
     }
 
     pub(crate) fn unsubscribe(&self, request: &UnsubscribeRequest) {
-        let stage = self.inner.stages.lock().get(&request.auction).cloned();
-        if let Some(stage) = stage {
-            stage.demand(|demand| demand.release(request.node));
+        let hub = self.inner.hubs.lock().get(&request.auction).cloned();
+        if let Some(hub) = hub {
+            hub.demand(|demand| demand.release(request.node));
         }
     }
 }
 
 async fn poll_until(timeout: Duration, is_done: impl Fn() -> bool) {
     let done = async {
-        let mut tick = tokio::time::interval(EMPTY_LOOK);
+        let mut tick = tokio::time::interval(DRAIN_POLL_INTERVAL);
         while !is_done() {
             tick.tick().await;
         }
@@ -404,7 +416,7 @@ async fn poll_until(timeout: Duration, is_done: impl Fn() -> bool) {
     let _ = tokio::time::timeout(timeout, done).await;
 }
 
-fn refusal<T>(result: Result<T, MediaError>) -> Result<T, MediaError> {
+fn count_refusal<T>(result: Result<T, MediaError>) -> Result<T, MediaError> {
     if let Err(error) = &result {
         metrics::refused(error.code());
         tracing::debug!(code = error.code(), %error, "a media request is refused");
@@ -412,13 +424,13 @@ fn refusal<T>(result: Result<T, MediaError>) -> Result<T, MediaError> {
     result
 }
 
-fn stage_stats(stage: &Stage) -> StreamStats {
-    let live = stage.live.load_full();
+fn stream_stats(hub: &StreamHub) -> StreamStats {
+    let live = hub.live.load_full();
     let tracks = live.as_ref().map(|live| live.tracks.load_full()).unwrap_or_default();
     StreamStats {
-        auction: stage.auction.clone(),
+        auction: hub.auction.clone(),
         origin: live.as_ref().is_some_and(|live| live.origin),
-        viewers: stage.demand.lock().viewers(),
+        viewers: hub.demand.lock().viewers(),
         packets: tracks.iter().map(|t| t.packets.load(Ordering::Relaxed)).sum(),
         lost: tracks.iter().map(|t| t.lost.load(Ordering::Relaxed)).sum(),
         mended: tracks.iter().map(|t| t.mended.load(Ordering::Relaxed)).sum(),
@@ -433,7 +445,7 @@ fn stage_stats(stage: &Stage) -> StreamStats {
 
 /// Expires leases and removes idle hubs.
 async fn sweep(media: Weak<Inner>, stop: CancellationToken) {
-    let mut tick = tokio::time::interval(SWEEP);
+    let mut tick = tokio::time::interval(SWEEP_INTERVAL);
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
@@ -441,14 +453,14 @@ async fn sweep(media: Weak<Inner>, stop: CancellationToken) {
         }
         let Some(media) = media.upgrade() else { return };
         let now = media.clock.ms();
-        media.stages.lock().retain(|_, stage| {
-            let (ended, _) = stage.demand(|demand| demand.expire(now));
+        media.hubs.lock().retain(|_, hub| {
+            let (ended, _) = hub.demand(|demand| demand.expire(now));
             for node in ended {
-                tracing::info!(auction = %stage.auction, node, "a relay's lease ended");
+                tracing::info!(auction = %hub.auction, node, "a relay's lease ended");
             }
-            let keep = !stage.is_idle();
+            let keep = !hub.is_idle();
             if !keep {
-                stage.stop.cancel();
+                hub.stop.cancel();
             }
             keep
         });
@@ -458,24 +470,29 @@ async fn sweep(media: Weak<Inner>, stop: CancellationToken) {
 impl Inner {
     /// Gets or creates the auction's hub. `enter` runs under the table's lock, to mark the hub as in use before the
     /// sweeper can remove it.
-    fn stage<R>(&self, auction: &str, enter: impl FnOnce(&Arc<Stage>) -> R) -> Result<(Arc<Stage>, R), MediaError> {
-        let mut stages = self.stages.lock();
+    fn hub<R>(
+        &self,
+        auction: &str,
+        enter: impl FnOnce(&Arc<StreamHub>) -> R,
+    ) -> Result<(Arc<StreamHub>, R), MediaError> {
+        let mut hubs = self.hubs.lock();
         if self.stop.is_cancelled() {
             return Err(MediaError::Unavailable("shutting down".into()));
         }
-        if let Some(stage) = stages.get(auction) {
-            return Ok((stage.clone(), enter(stage)));
+        if let Some(hub) = hubs.get(auction) {
+            return Ok((hub.clone(), enter(hub)));
         }
-        if stages.len() >= self.options.stages_max {
+        if hubs.len() >= self.options.stages_max {
             return Err(MediaError::Busy("stages"));
         }
         let age = self.options.replay_age;
-        let stage = Stage::new(auction, self.hooks.clone(), self.carrier.clone(), self.clock, age);
-        stages.insert(auction.into(), stage.clone());
-        self.tasks.spawn(upstream::run(self.pulling.clone(), stage.clone()));
-        let entered = enter(&stage);
-        self.carried.send_modify(|count| *count += 1);
-        Ok((stage, entered))
+        let hub = StreamHub::new(auction, self.wakers.clone(), self.relay.clone(), self.clock, age);
+        hubs.insert(auction.into(), hub.clone());
+        self.tasks
+            .spawn(upstream::run(self.upstream_context.clone(), hub.clone()));
+        let entered = enter(&hub);
+        self.hubs_created.send_modify(|count| *count += 1);
+        Ok((hub, entered))
     }
 
     /// Time since this node began to drain, for log lines; `None` unless it is draining.
@@ -484,7 +501,7 @@ impl Inner {
     }
 
     /// Emits a stream event. Waits for channel capacity, because events must not be lost.
-    pub(crate) async fn tell(&self, event: StreamEvent) {
+    pub(crate) async fn emit(&self, event: StreamEvent) {
         tracing::info!(?event, "stream");
         if self.events.send(event).await.is_err() {
             tracing::warn!("nobody listens to stream events");
@@ -495,17 +512,17 @@ impl Inner {
         if self.publishers.lock().len() >= self.options.publishers_max {
             return Err(MediaError::Busy("publishers"));
         }
-        let (stage, ()) = self.stage(auction, |stage| {
-            stage.pins.fetch_add(1, Ordering::AcqRel);
+        let (hub, ()) = self.hub(auction, |hub| {
+            hub.pins.fetch_add(1, Ordering::AcqRel);
         })?;
-        let session = format!("p-{}", name(20));
-        let stream = format!("{}-{}", self.options.node, name(12));
+        let session = format!("p-{}", random_id(20));
+        let stream = format!("{}-{}", self.options.node, random_id(12));
         let (inner, offer) = (self.clone(), offer.to_owned());
         // Spawned for cancellation safety: dropping the future midway would leak the socket and the pin. If the caller
         // is gone, the publisher ends by its handshake timeout.
         let answer = self.tasks.spawn(async move {
-            let answer = ingest::publish(&inner, stage.clone(), session, stream, &offer).await;
-            stage.pins.fetch_sub(1, Ordering::AcqRel);
+            let answer = ingest::publish(&inner, hub.clone(), session, stream, &offer).await;
+            hub.pins.fetch_sub(1, Ordering::AcqRel);
             answer
         });
         answer.await.map_err(unavailable)?
@@ -513,45 +530,45 @@ impl Inner {
 
     fn watch(&self, auction: &str, origin: Option<u64>, offer: &str) -> Result<Answer, MediaError> {
         let offer = Offer::parse(offer, self.options.sdp_max)?;
-        let (stage, presence) = self.stage(auction, Presence::new)?;
-        if origin.is_some() && stage.news.borrow().origin.is_none() {
-            self.set_origin(&stage, origin);
+        let (hub, presence) = self.hub(auction, ViewerGuard::new)?;
+        if origin.is_some() && hub.status.borrow().origin.is_none() {
+            self.set_origin(&hub, origin);
         }
         let (ufrag, password) = (secret(12), secret(24));
-        let session = format!("v-{}", name(20));
-        let wanted = stage
+        let session = format!("v-{}", random_id(20));
+        let required_codec = hub
             .live
             .load()
             .as_ref()
             .and_then(|live| live.video())
             .map(|track| (track.codec, track.fmtp.clone()));
-        let ours = Ours {
+        let ours = LocalParams {
             ufrag: &ufrag,
             password: &password,
             fingerprint: &self.identity.fingerprint,
-            doors: &self.doors,
+            candidates: &self.candidates,
             ssrcs: Ssrcs::from(rand::random()),
-            wanted,
+            required_codec,
         };
         let client = subscriber_answer::is_client(offer.setup);
-        let (sdp, legs) = subscriber_answer::answer(&offer, &ours, client)?;
+        let (sdp, negotiated) = subscriber_answer::answer(&offer, &ours, client)?;
         let now = Instant::now();
         let (own, peer) = (ufrag.clone(), offer.ufrag.clone());
-        let theirs = Agent {
+        let theirs = IceCredentials {
             ufrag: offer.ufrag,
             password: offer.password,
         };
-        let agents = (Agent { ufrag, password }, theirs);
-        let transport = LeanViewer::new(self.identity.clone(), agents, client, offer.fingerprint, now)?;
-        let number = self.edge.admit(&session, &own, &peer)?;
-        let viewer = Viewer::new(number, Box::new(transport), presence, legs, now);
-        self.edge.show(number, &viewer.shown);
+        let agents = (IceCredentials { ufrag, password }, theirs);
+        let transport = IceLiteTransport::new(self.identity.clone(), agents, client, offer.fingerprint, now)?;
+        let number = self.mux.admit(&session, &own, &peer)?;
+        let viewer = Viewer::new(number, Box::new(transport), presence, negotiated, now);
+        self.mux.set_timeline(number, &viewer.timeline);
         // Do not block: a full handshake queue means that the node is at capacity.
         if !self
-            .edge
-            .offer(self.edge.media_lanes(), Input::Arrive(Box::new(viewer)))
+            .mux
+            .try_send(self.mux.send_workers(), Input::Adopt(Box::new(viewer)))
         {
-            self.edge.forget(number);
+            self.mux.remove(number);
             return Err(MediaError::Busy("joins"));
         }
         tracing::debug!(viewer = number, auction, "a viewer joins");
@@ -561,48 +578,48 @@ impl Inner {
     fn patch_viewer(&self, viewer: u64, fragment: &Fragment) -> Result<Option<String>, MediaError> {
         // An ICE-lite agent ignores remote candidates and waits for checks. Only new credentials matter: they restart
         // ICE.
-        let Some(known) = self.edge.peer(viewer) else {
+        let Some(known) = self.mux.peer_ufrag(viewer) else {
             return Err(MediaError::NotFound);
         };
         let Some((theirs, their_password)) = fragment.restart(&known)? else {
             return Ok(None);
         };
         let (ufrag, password) = (secret(12), secret(24));
-        if !self.edge.restart(viewer, theirs, &ufrag) {
+        if !self.mux.restart(viewer, theirs, &ufrag) {
             return Err(MediaError::Busy("restarts"));
         }
-        let answer = trickle_ice::of_doors(&ufrag, &password, &self.doors);
+        let answer = trickle_ice::restart_response(&ufrag, &password, &self.candidates);
         let input = Input::Restart {
             viewer,
-            ours: Agent { ufrag, password },
-            theirs: Agent {
+            ours: IceCredentials { ufrag, password },
+            theirs: IceCredentials {
                 ufrag: theirs.into(),
                 password: their_password.into(),
             },
         };
-        if !self.edge.give(viewer, input) {
+        if !self.mux.send_to_viewer(viewer, input) {
             return Err(MediaError::Busy("lane"));
         }
         Ok(Some(answer))
     }
 
-    fn set_origin(&self, stage: &Arc<Stage>, origin: Option<u64>) {
+    fn set_origin(&self, hub: &Arc<StreamHub>, origin: Option<u64>) {
         let mut previous = None;
-        let changed = stage.news.send_if_modified(|news| {
-            previous = std::mem::replace(&mut news.origin, origin);
+        let changed = hub.status.send_if_modified(|status| {
+            previous = std::mem::replace(&mut status.origin, origin);
             previous != origin
         });
         if changed {
             let drain_ms = self.drain_ms();
-            tracing::info!(auction = %stage.auction, ?previous, ?origin, drain_ms, "stream origin changed");
+            tracing::info!(auction = %hub.auction, ?previous, ?origin, drain_ms, "stream origin changed");
         }
-        let mut publisher = stage.publisher.lock();
-        let Some(held) = publisher.as_mut() else { return };
+        let mut publisher = hub.publisher.lock();
+        let Some(local) = publisher.as_mut() else { return };
         match origin {
-            Some(node) if node == self.options.node => held.confirmed = true,
-            Some(node) if held.confirmed => {
-                tracing::info!(auction = %stage.auction, node, "stopping the publisher: the seller moved to another node");
-                held.stop.cancel();
+            Some(node) if node == self.options.node => local.confirmed = true,
+            Some(node) if local.confirmed => {
+                tracing::info!(auction = %hub.auction, node, "stopping the publisher: the seller moved to another node");
+                local.stop.cancel();
             }
             // Stale: the auction has not yet seen the local publisher's first packet.
             _ => {}
@@ -611,6 +628,6 @@ impl Inner {
 }
 
 /// An unguessable URL-safe id of `length` characters.
-fn name(length: usize) -> String {
+fn random_id(length: usize) -> String {
     secret(length).replace('+', "-").replace('/', "_")
 }

@@ -6,20 +6,20 @@ use std::time::{Duration, Instant};
 const PACKETS_IN: &str = "rushroom_media_packets_in_total";
 const PACKETS_OUT: &str = "rushroom_media_packets_out_total";
 const PACKETS_LOST: &str = "rushroom_media_packets_lost_total";
-const MENDED: &str = "rushroom_media_packets_mended_total";
-const TAKEN_OVER: &str = "rushroom_media_parents_silent_total";
+const FEC_RECOVERED: &str = "rushroom_media_packets_mended_total";
+const PARENT_FAILOVERS: &str = "rushroom_media_parents_silent_total";
 const RETRANSMITTED: &str = "rushroom_media_packets_retransmitted_total";
 const DROPPED: &str = "rushroom_media_dropped_total";
-const KEYFRAME_ASKS: &str = "rushroom_media_keyframe_asks_total";
+const KEYFRAME_REQUESTS: &str = "rushroom_media_keyframe_asks_total";
 const VIEWERS: &str = "rushroom_media_viewers";
 const PUBLISHERS: &str = "rushroom_media_publishers";
 const REFUSED: &str = "rushroom_media_refused_total";
 const JOIN: &str = "rushroom_media_join_seconds";
 const RESIDENCE: &str = "rushroom_media_residence_seconds";
-const HOP: &str = "rushroom_media_trunk_round_trip_seconds";
+const TRUNK_ROUND_TRIP: &str = "rushroom_media_trunk_round_trip_seconds";
 const DELAY: &str = "rushroom_media_delay_seconds";
-const LAYERS: &str = "rushroom_media_layer_changes_total";
-const SPARED: &str = "rushroom_media_spared_layers";
+const LAYER_CHANGES: &str = "rushroom_media_layer_changes_total";
+const SHED_LAYERS: &str = "rushroom_media_spared_layers";
 const RECORDED: &str = "rushroom_media_recorded_segments_total";
 
 /// Registers the metrics' descriptions. Called once at startup.
@@ -36,7 +36,7 @@ pub(crate) fn describe() {
         "RTP packets given up on a trunk after all retries"
     );
     describe_counter!(
-        MENDED,
+        FEC_RECOVERED,
         Unit::Count,
         "RTP packets lost on a trunk and had from a parity, without asking"
     );
@@ -46,7 +46,7 @@ pub(crate) fn describe() {
         "RTP packets sent again, by way: viewer or trunk"
     );
     describe_counter!(
-        TAKEN_OVER,
+        PARENT_FAILOVERS,
         Unit::Count,
         "Streams for which a spare was asked since the parent had fallen silent"
     );
@@ -56,7 +56,7 @@ pub(crate) fn describe() {
         "Work dropped because a bound was reached, by where"
     );
     describe_counter!(
-        KEYFRAME_ASKS,
+        KEYFRAME_REQUESTS,
         Unit::Count,
         "Keyframe asks sent upward, by way: publisher or trunk"
     );
@@ -69,19 +69,19 @@ pub(crate) fn describe() {
         Unit::Seconds,
         "From a packet's arrival at this node to its sending to a viewer; of each portion's first packet, one portion in 17"
     );
-    describe_histogram!(HOP, Unit::Seconds, "Round trip of a trunk");
+    describe_histogram!(TRUNK_ROUND_TRIP, Unit::Seconds, "Round trip of a trunk");
     describe_histogram!(
         DELAY,
         Unit::Seconds,
         "Delay of pictures on the way to this node, by leg: uplink (capture to whole at the origin) or hop (whole at the parent, on average, to whole here); one picture in 16"
     );
     describe_counter!(
-        LAYERS,
+        LAYER_CHANGES,
         Unit::Count,
         "Viewers that went on with another layer of their picture, to: higher or lower"
     );
     describe_gauge!(
-        SPARED,
+        SHED_LAYERS,
         Unit::Count,
         "Layers that each viewer of a lane does without, since it has too much to send; above 0 in all lanes nobody new is taken"
     );
@@ -90,27 +90,27 @@ pub(crate) fn describe() {
         Unit::Count,
         "Segments of recordings, by outcome: stored, dropped (too many waited for the store) or failed (the store refused one)"
     );
-    show();
+    initialize();
 }
 
 /// Exports the series at zero, so that an alert on an increase also sees the first one.
-fn show() {
-    for way in [Way::Publisher, Way::Trunk] {
-        packets_in(way, 0);
+fn initialize() {
+    for peer in [PeerKind::Publisher, PeerKind::Trunk] {
+        packets_in(peer, 0);
     }
-    for way in [Way::Viewer, Way::Trunk] {
-        packets_out(way, 0);
-        retransmitted(way, 0);
+    for peer in [PeerKind::Viewer, PeerKind::Trunk] {
+        packets_out(peer, 0);
+        retransmitted(peer, 0);
     }
     for outcome in [Recorded::Stored, Recorded::Dropped, Recorded::Failed] {
         counter!(RECORDED, "outcome" => outcome.name()).increment(0);
     }
     for to in ["higher", "lower"] {
-        counter!(LAYERS, "to" => to).increment(0);
+        counter!(LAYER_CHANGES, "to" => to).increment(0);
     }
     packets_lost(0);
-    counter!(MENDED).increment(0);
-    counter!(TAKEN_OVER).increment(0);
+    counter!(FEC_RECOVERED).increment(0);
+    counter!(PARENT_FAILOVERS).increment(0);
     viewers(0.0);
     publishers(0.0);
     let _ = histogram!(JOIN);
@@ -141,57 +141,57 @@ pub(crate) fn recorded(outcome: Recorded) {
 
 /// The kind of peer that a packet comes from or goes to: the `way` label.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Way {
+pub(crate) enum PeerKind {
     Publisher,
     Trunk,
     Viewer,
 }
 
-impl Way {
+impl PeerKind {
     fn name(self) -> &'static str {
         match self {
-            Way::Publisher => "publisher",
-            Way::Trunk => "trunk",
-            Way::Viewer => "viewer",
+            PeerKind::Publisher => "publisher",
+            PeerKind::Trunk => "trunk",
+            PeerKind::Viewer => "viewer",
         }
     }
 }
 
-pub(crate) fn packets_in(way: Way, count: u64) {
-    counter!(PACKETS_IN, "way" => way.name()).increment(count);
+pub(crate) fn packets_in(peer: PeerKind, count: u64) {
+    counter!(PACKETS_IN, "way" => peer.name()).increment(count);
 }
 
-pub(crate) fn packets_out(way: Way, count: u64) {
-    counter!(PACKETS_OUT, "way" => way.name()).increment(count);
+pub(crate) fn packets_out(peer: PeerKind, count: u64) {
+    counter!(PACKETS_OUT, "way" => peer.name()).increment(count);
 }
 
 /// A handle for the send path to keep, which avoids a registry lookup per increment.
 pub(crate) fn packets_to_viewers() -> metrics::Counter {
-    counter!(PACKETS_OUT, "way" => Way::Viewer.name())
+    counter!(PACKETS_OUT, "way" => PeerKind::Viewer.name())
 }
 
-pub(crate) fn layer(higher: bool) {
-    counter!(LAYERS, "to" => if higher { "higher" } else { "lower" }).increment(1);
+pub(crate) fn layer_changed(higher: bool) {
+    counter!(LAYER_CHANGES, "to" => if higher { "higher" } else { "lower" }).increment(1);
 }
 
-pub(crate) fn spared(lane: usize, layers: u8) {
-    gauge!(SPARED, "lane" => lane.to_string()).set(layers);
+pub(crate) fn shed_layers(worker: usize, layers: u8) {
+    gauge!(SHED_LAYERS, "lane" => worker.to_string()).set(layers);
 }
 
 pub(crate) fn packets_lost(count: u64) {
     counter!(PACKETS_LOST).increment(count);
 }
 
-pub(crate) fn mended() {
-    counter!(MENDED).increment(1);
+pub(crate) fn fec_recovered() {
+    counter!(FEC_RECOVERED).increment(1);
 }
 
-pub(crate) fn taken_over() {
-    counter!(TAKEN_OVER).increment(1);
+pub(crate) fn parent_failover() {
+    counter!(PARENT_FAILOVERS).increment(1);
 }
 
-pub(crate) fn retransmitted(way: Way, count: u64) {
-    counter!(RETRANSMITTED, "way" => way.name()).increment(count);
+pub(crate) fn retransmitted(peer: PeerKind, count: u64) {
+    counter!(RETRANSMITTED, "way" => peer.name()).increment(count);
 }
 
 pub(crate) fn dropped(place: &'static str) {
@@ -202,8 +202,8 @@ pub(crate) fn dropped_many(place: &'static str, count: u64) {
     counter!(DROPPED, "where" => place).increment(count);
 }
 
-pub(crate) fn keyframe_ask(way: Way) {
-    counter!(KEYFRAME_ASKS, "way" => way.name()).increment(1);
+pub(crate) fn keyframe_request(peer: PeerKind) {
+    counter!(KEYFRAME_REQUESTS, "way" => peer.name()).increment(1);
 }
 
 pub(crate) fn viewers(change: f64) {
@@ -224,25 +224,25 @@ pub(crate) fn joined(took: Duration) {
 
 /// One worker's samples of how long packets stay on this node. It samples because each record takes memory until the
 /// next scrape. The interval is prime, so that the samples rotate over the viewers.
-pub(crate) struct Residence {
+pub(crate) struct ResidenceSampler {
     histogram: metrics::Histogram,
-    portions: u32,
+    sends: u32,
 }
 
-impl Residence {
-    const ONE_IN: u32 = 17;
+impl ResidenceSampler {
+    const SAMPLE_EVERY: u32 = 17;
 
-    pub(crate) fn new() -> Residence {
-        Residence {
+    pub(crate) fn new() -> ResidenceSampler {
+        ResidenceSampler {
             histogram: histogram!(RESIDENCE),
-            portions: 0,
+            sends: 0,
         }
     }
 
     /// Notes a send to one viewer, whose oldest packet arrived `at`.
-    pub(crate) fn portion(&mut self, at: Instant) {
-        self.portions = (self.portions + 1) % Residence::ONE_IN;
-        if self.portions == 0 {
+    pub(crate) fn observe(&mut self, at: Instant) {
+        self.sends = (self.sends + 1) % ResidenceSampler::SAMPLE_EVERY;
+        if self.sends == 0 {
             self.histogram.record(at.elapsed().as_secs_f64());
         }
     }
@@ -252,19 +252,19 @@ impl Residence {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum DelayLeg {
     /// From capture until the frame is complete at the origin.
-    Uplink,
+    UplinkTiming,
     /// From complete at the parent until complete on this node.
     Hop,
 }
 
 pub(crate) fn delay(leg: DelayLeg, took: Duration) {
     let leg = match leg {
-        DelayLeg::Uplink => "uplink",
+        DelayLeg::UplinkTiming => "uplink",
         DelayLeg::Hop => "hop",
     };
     histogram!(DELAY, "leg" => leg).record(took.as_secs_f64());
 }
 
 pub(crate) fn trunk_round_trip(took: Duration) {
-    histogram!(HOP).record(took.as_secs_f64());
+    histogram!(TRUNK_ROUND_TRIP).record(took.as_secs_f64());
 }

@@ -5,7 +5,7 @@
 use super::Inner;
 use crate::MediaError;
 use crate::error::unavailable;
-use crate::stream::{Live, News, Track};
+use crate::stream::{HubStatus, LiveStream, Track};
 use forward::tracks::Tracks;
 use proto::relay::v1::{self, SubscribeReply, SubscribeRequest, TrunkKey};
 use std::net::SocketAddr;
@@ -20,8 +20,8 @@ const LEASE_MAX: Duration = Duration::from_secs(10);
 impl Inner {
     /// Whether the auction's publisher is connected to this node.
     fn is_origin(&self, auction: &str) -> bool {
-        let stage = self.stages.lock().get(auction).cloned();
-        stage.is_some_and(|stage| stage.news.borrow().local)
+        let hub = self.hubs.lock().get(auction).cloned();
+        hub.is_some_and(|hub| hub.status.borrow().local)
     }
 
     pub(super) async fn subscribe(&self, request: SubscribeRequest) -> Result<SubscribeReply, MediaError> {
@@ -32,48 +32,48 @@ impl Inner {
         if request.depth > DEPTH_MAX || request.node == self.options.node {
             return Err(MediaError::Unsupported("relays that ask each other in a ring"));
         }
-        let leaving = || MediaError::Unavailable("this node is about to end".into());
-        if self.retiring.is_cancelled() && !self.is_origin(&request.auction) {
-            return Err(leaving());
+        let draining_error = || MediaError::Unavailable("this node is about to end".into());
+        if self.draining.is_cancelled() && !self.is_origin(&request.auction) {
+            return Err(draining_error());
         }
         let lease = Duration::from_millis(u64::from(request.lease_ms)).min(LEASE_MAX);
         let until = self.clock.ms() + lease.as_millis() as u64;
-        let given = self
-            .carrier
-            .give(request.node, request.instance, request.known_key, remote);
-        let (key, secret) = given.ok_or_else(|| unavailable("no key"))?;
-        let (stage, (fresh, _)) = self.stage(&request.auction, |stage| {
-            stage.demand(|demand| demand.lease(request.node, until, request.depth))
+        let issued = self
+            .relay
+            .issue_key(request.node, request.instance, request.known_key, remote);
+        let (key, secret) = issued.ok_or_else(|| unavailable("no key"))?;
+        let (hub, (fresh, _)) = self.hub(&request.auction, |hub| {
+            hub.demand(|demand| demand.lease(request.node, until, request.depth))
         })?;
-        stage.want(request.node, Tracks::asked(request.tracks));
-        if stage.news.borrow().origin.is_none() && request.origin != 0 {
-            self.set_origin(&stage, Some(request.origin));
+        hub.set_child_tracks(request.node, Tracks::asked(request.tracks));
+        if hub.status.borrow().origin.is_none() && request.origin != 0 {
+            self.set_origin(&hub, Some(request.origin));
         }
         if fresh {
-            tracing::info!(auction = %stage.auction, node = request.node, "a relay subscribes");
+            tracing::info!(auction = %hub.auction, node = request.node, "a relay subscribes");
         }
         let known =
             (!request.known_stream.is_empty()).then(|| (request.known_stream.clone(), request.known_tracks as usize));
         let wait = Duration::from_millis(u64::from(request.wait_ms)).min(lease / 2);
-        let mut news = stage.news.subscribe();
+        let mut status = hub.status.subscribe();
         tokio::select! {
-            _ = tokio::time::timeout(wait, news.wait_for(|news: &News| news.live != known)) => {}
+            _ = tokio::time::timeout(wait, status.wait_for(|status: &HubStatus| status.live != known)) => {}
             () = self.stop.cancelled() => return Err(MediaError::Unavailable("shutting down".into())),
-            () = self.retiring.cancelled(), if !stage.news.borrow().local => return Err(leaving()),
+            () = self.draining.cancelled(), if !hub.status.borrow().local => return Err(draining_error()),
         }
         Ok(SubscribeReply {
-            stream: stage.live.load_full().map(|live| describe(&live, self.clock.ms())),
+            stream: hub.live.load_full().map(|live| describe(&live, self.clock.ms())),
             key: secret.map(|secret| TrunkKey {
                 id: key,
                 secret: secret.into(),
             }),
             trunk: self.options.announced(self.trunk).to_string(),
-            feeding: stage.demand.lock().has_asked(request.node),
+            feeding: hub.demand.lock().has_asked(request.node),
         })
     }
 }
 
-fn describe(live: &Live, now: u64) -> v1::Stream {
+fn describe(live: &LiveStream, now: u64) -> v1::Stream {
     let tracks = live.tracks.load();
     let layers = live.layers(now);
     let track = |track: &Arc<Track>| {

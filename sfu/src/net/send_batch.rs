@@ -9,21 +9,21 @@
 
 use crate::metrics;
 use crate::net::path::Path;
-use crate::net::tcp::Streams;
+use crate::net::tcp::TcpConnections;
 use quinn_udp::{Transmit, UdpSockRef, UdpSocketState};
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
 /// Maximum bytes per system call: the largest UDP payload over IPv4.
-const RUN_BYTES_MAX: usize = 65_507;
+const GSO_BYTES_MAX: usize = 65_507;
 /// Larger datagrams are sent individually and may be fragmented. The kernel rejects segments above the path MTU, and
 /// one rejected call would disable GSO for all viewers. This size fits the minimum IPv6 MTU, and browsers send less.
 const SEGMENT_MAX: usize = 1_232;
 
 /// Datagrams waiting to be sent, in order.
 #[derive(Debug, Default)]
-pub(crate) struct Outbox {
+pub(crate) struct SendBatch {
     bytes: Vec<u8>,
     /// Each datagram's destination and end offset. It starts where the previous one ends.
     datagrams: Vec<(Path, usize)>,
@@ -31,20 +31,20 @@ pub(crate) struct Outbox {
 
 /// Consecutive datagrams that are sent in one system call.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Run<'a> {
+pub(crate) struct GsoBatch<'a> {
     pub(crate) to: Path,
     /// Size of every datagram but the last.
     pub(crate) segment: usize,
     pub(crate) bytes: &'a [u8],
 }
 
-impl Run<'_> {
+impl GsoBatch<'_> {
     fn count(&self) -> u64 {
         self.bytes.len().div_ceil(self.segment.max(1)) as u64
     }
 }
 
-impl Outbox {
+impl SendBatch {
     /// Queues a copy of a datagram.
     pub(crate) fn push(&mut self, to: impl Into<Path>, datagram: &[u8]) {
         self.bytes.extend_from_slice(datagram);
@@ -64,7 +64,7 @@ impl Outbox {
     }
 
     /// Splits the queue into GSO batches of at most `segments_max` datagrams.
-    pub(crate) fn runs(&self, segments_max: usize) -> impl Iterator<Item = Run<'_>> {
+    pub(crate) fn gso_batches(&self, segments_max: usize) -> impl Iterator<Item = GsoBatch<'_>> {
         let (mut index, mut start) = (0, 0);
         std::iter::from_fn(move || {
             let (to, mut end) = *self.datagrams.get(index)?;
@@ -72,7 +72,7 @@ impl Outbox {
             let segments_max = if segment > SEGMENT_MAX { 1 } else { segments_max };
             while let Some((next_to, next_end)) = self.datagrams.get(index + count) {
                 let length = next_end - end;
-                let full = count >= segments_max || next_end - begin > RUN_BYTES_MAX;
+                let full = count >= segments_max || next_end - begin > GSO_BYTES_MAX;
                 // GSO cannot produce an empty datagram.
                 if full || *next_to != to || length > segment || length == 0 {
                     break;
@@ -83,7 +83,7 @@ impl Outbox {
                 }
             }
             (index, start) = (index + count, end);
-            Some(Run {
+            Some(GsoBatch {
                 to,
                 segment,
                 bytes: &self.bytes[begin..end],
@@ -98,35 +98,35 @@ impl Outbox {
 }
 
 /// The sending side of the viewers' UDP sockets and TCP connections.
-pub(crate) struct Exit {
+pub(crate) struct Egress {
     socket: UdpSocket,
     is_v4: bool,
     /// Socket of the other address family.
-    also: Option<UdpSocket>,
-    streams: Option<Arc<Streams>>,
+    secondary: Option<UdpSocket>,
+    tcp: Option<Arc<TcpConnections>>,
     offload: UdpSocketState,
 }
 
-impl Exit {
-    pub(crate) fn new(socket: UdpSocket) -> std::io::Result<Exit> {
+impl Egress {
+    pub(crate) fn new(socket: UdpSocket) -> std::io::Result<Egress> {
         // Probe a throwaway socket. Probing enables GRO, which would make the reader receive coalesced datagrams.
         let probe = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
         let offload = UdpSocketState::new(UdpSockRef::from(&probe))?;
         let is_v4 = socket.local_addr()?.is_ipv4();
-        Ok(Exit {
+        Ok(Egress {
             socket,
             is_v4,
-            also: None,
-            streams: None,
+            secondary: None,
+            tcp: None,
             offload,
         })
     }
 
     /// Adds the other family's socket, if any, and the ICE-TCP connections.
-    pub(crate) fn with(self, also: Option<UdpSocket>, streams: Arc<Streams>) -> Exit {
-        Exit {
-            also,
-            streams: Some(streams),
+    pub(crate) fn with(self, secondary: Option<UdpSocket>, tcp: Arc<TcpConnections>) -> Egress {
+        Egress {
+            secondary,
+            tcp: Some(tcp),
             ..self
         }
     }
@@ -135,41 +135,41 @@ impl Exit {
         if to.is_ipv4() == self.is_v4 {
             Some(&self.socket)
         } else {
-            self.also.as_ref()
+            self.secondary.as_ref()
         }
     }
 
     /// Sends and clears the queue without blocking. Datagrams that do not fit are dropped and counted, and viewers NACK
     /// them.
-    pub(crate) fn flush(&self, outbox: &mut Outbox) {
-        for run in outbox.runs(self.offload.max_gso_segments()) {
-            let destination = match (run.to, &self.streams) {
+    pub(crate) fn flush(&self, send_batch: &mut SendBatch) {
+        for batch in send_batch.gso_batches(self.offload.max_gso_segments()) {
+            let destination = match (batch.to, &self.tcp) {
                 (Path::Udp(to), _) => to,
-                (Path::Tcp { connection, .. }, Some(streams)) => {
-                    streams.send(connection, run.segment, run.bytes);
+                (Path::Tcp { connection, .. }, Some(tcp)) => {
+                    tcp.send(connection, batch.segment, batch.bytes);
                     continue;
                 }
                 (Path::Tcp { .. }, None) => continue,
             };
             let Some(socket) = self.socket(destination) else {
-                metrics::dropped_many("unreachable", run.count());
+                metrics::dropped_many("unreachable", batch.count());
                 continue;
             };
             let transmit = Transmit {
                 destination,
                 ecn: None,
-                contents: run.bytes,
-                segment_size: (run.segment < run.bytes.len()).then_some(run.segment),
+                contents: batch.bytes,
+                segment_size: (batch.segment < batch.bytes.len()).then_some(batch.segment),
                 src_ip: None,
             };
             match self.offload.try_send(UdpSockRef::from(socket), &transmit) {
                 Ok(()) => {}
-                Err(error) if error.kind() == ErrorKind::WouldBlock => metrics::dropped_many("socket", run.count()),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => metrics::dropped_many("socket", batch.count()),
                 // Typically ICMP port unreachable. The viewer is removed when its consent expires.
-                Err(_) => metrics::dropped_many("unreachable", run.count()),
+                Err(_) => metrics::dropped_many("unreachable", batch.count()),
             }
         }
-        outbox.clear();
+        send_batch.clear();
     }
 }
 
@@ -185,15 +185,15 @@ mod tests {
     /// Datagrams are (port, length). Expected batches are (port, segment size, total bytes).
     #[track_caller]
     fn check(datagrams: &[(u16, usize)], expect: &[(u16, usize, usize)]) {
-        let mut outbox = Outbox::default();
+        let mut send_batch = SendBatch::default();
         for (port, length) in datagrams {
-            outbox.push(address(*port), &vec![0; *length]);
+            send_batch.push(address(*port), &vec![0; *length]);
         }
-        let runs: Vec<_> = outbox
-            .runs(64)
-            .map(|run| (run.to.peer().port(), run.segment, run.bytes.len()))
+        let gso_batches: Vec<_> = send_batch
+            .gso_batches(64)
+            .map(|batch| (batch.to.peer().port(), batch.segment, batch.bytes.len()))
             .collect();
-        assert_eq!(runs, expect, "{datagrams:?}");
+        assert_eq!(gso_batches, expect, "{datagrams:?}");
     }
 
     #[test]
@@ -216,42 +216,42 @@ mod tests {
         check(&[(1, 100); 65], &[(1, 100, 6_400), (1, 100, 100)]);
         check(&[(1, 1_200); 60], &[(1, 1_200, 64_800), (1, 1_200, 7_200)]);
         check(&[(1, 1_233); 2], &[(1, 1_233, 1_233), (1, 1_233, 1_233)]);
-        let mut outbox = Outbox::default();
-        (0..3).for_each(|_| outbox.push(address(1), &[0; 9]));
-        assert_eq!(outbox.runs(1).count(), 3, "a kernel that cuts nothing");
+        let mut send_batch = SendBatch::default();
+        (0..3).for_each(|_| send_batch.push(address(1), &[0; 9]));
+        assert_eq!(send_batch.gso_batches(1).count(), 3, "a kernel that cuts nothing");
     }
 
     #[test]
     fn what_could_not_be_written_leaves_nothing() {
-        let mut outbox = Outbox::default();
+        let mut send_batch = SendBatch::default();
         let fails = |bytes: &mut Vec<u8>| {
             bytes.extend_from_slice(b"half");
             false
         };
-        assert!(!outbox.write(address(1), fails));
-        outbox.push(address(1), b"whole");
-        let runs: Vec<_> = outbox.runs(64).map(|run| run.bytes.to_vec()).collect();
-        assert_eq!(runs, [b"whole"]);
-        outbox.clear();
-        assert_eq!(outbox.runs(64).count(), 0);
+        assert!(!send_batch.write(address(1), fails));
+        send_batch.push(address(1), b"whole");
+        let gso_batches: Vec<_> = send_batch.gso_batches(64).map(|batch| batch.bytes.to_vec()).collect();
+        assert_eq!(gso_batches, [b"whole"]);
+        send_batch.clear();
+        assert_eq!(send_batch.gso_batches(64).count(), 0);
     }
 
     #[test]
     fn what_leaves_together_arrives_one_by_one() {
         let ours = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let exit = Exit::new(ours).unwrap();
+        let egress = Egress::new(ours).unwrap();
         let theirs = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let to = theirs.local_addr().unwrap();
-        let mut outbox = Outbox::default();
+        let mut send_batch = SendBatch::default();
         let datagrams: Vec<Vec<u8>> = [900, 900, 900, 20, 900]
             .iter()
             .zip(1..)
             .map(|(length, n)| vec![n; *length])
             .collect();
         for datagram in &datagrams {
-            outbox.push(to, datagram);
+            send_batch.push(to, datagram);
         }
-        exit.flush(&mut outbox);
+        egress.flush(&mut send_batch);
         let mut buffer = [0; 2_048];
         for datagram in &datagrams {
             let length = theirs.recv(&mut buffer).unwrap();

@@ -7,8 +7,8 @@
 use crate::config::Options;
 use crate::metrics;
 use crate::net::path::Path;
-use crate::net::tcp_queue::Queue;
-use crate::worker::mux::{DATAGRAM_MAX, Edge};
+use crate::net::tcp_queue::SendQueue;
+use crate::worker::mux::{DATAGRAM_MAX, ViewerMux};
 use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
@@ -26,14 +26,14 @@ use tokio_util::task::TaskTracker;
 /// Length of the kernel's accept queue.
 const BACKLOG: i32 = 1024;
 /// Pause after a failed accept, which usually means that file descriptors ran out.
-const BREATH: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// State shared between the workers and a connection's task.
 #[derive(Debug)]
 struct Connection {
-    queue: Mutex<Queue>,
+    queue: Mutex<SendQueue>,
     ready: Notify,
-    proven: AtomicBool,
+    authenticated: AtomicBool,
     stop: CancellationToken,
 }
 
@@ -41,21 +41,21 @@ struct Connection {
 struct Table {
     connections: HashMap<u64, Arc<Connection>>,
     /// Unauthenticated connections. The lowest number is the oldest.
-    unproven: BTreeSet<u64>,
+    unauthenticated: BTreeSet<u64>,
     next: u64,
 }
 
 /// All open ICE-TCP connections.
 #[derive(Debug)]
-pub(crate) struct Streams {
+pub(crate) struct TcpConnections {
     table: Mutex<Table>,
     connections_max: usize,
     buffer: usize,
 }
 
-impl Streams {
-    pub(crate) fn new(options: &Options) -> Streams {
-        Streams {
+impl TcpConnections {
+    pub(crate) fn new(options: &Options) -> TcpConnections {
+        TcpConnections {
             table: Mutex::default(),
             connections_max: options.tcp_connections_max,
             buffer: options.tcp_buffer,
@@ -83,11 +83,11 @@ impl Streams {
     }
 
     /// Marks a connection as authenticated by an ICE check.
-    pub(crate) fn prove(&self, number: u64) {
+    pub(crate) fn mark_authenticated(&self, number: u64) {
         let mut table = self.table.lock();
-        table.unproven.remove(&number);
+        table.unauthenticated.remove(&number);
         if let Some(connection) = table.connections.get(&number) {
-            connection.proven.store(true, Ordering::Relaxed);
+            connection.authenticated.store(true, Ordering::Relaxed);
         }
     }
 
@@ -104,7 +104,7 @@ impl Streams {
     fn admit(&self, stop: CancellationToken) -> Option<(u64, Arc<Connection>)> {
         let mut table = self.table.lock();
         if table.connections.len() >= self.connections_max {
-            let oldest = table.unproven.pop_first()?;
+            let oldest = table.unauthenticated.pop_first()?;
             if let Some(connection) = table.connections.remove(&oldest) {
                 connection.stop.cancel();
                 metrics::dropped("tcp_connections");
@@ -112,32 +112,32 @@ impl Streams {
         }
         table.next += 1;
         let connection = Arc::new(Connection {
-            queue: Mutex::new(Queue::new(self.buffer)),
+            queue: Mutex::new(SendQueue::new(self.buffer)),
             ready: Notify::new(),
-            proven: AtomicBool::new(false),
+            authenticated: AtomicBool::new(false),
             stop,
         });
         let number = table.next;
         table.connections.insert(number, connection.clone());
-        table.unproven.insert(number);
+        table.unauthenticated.insert(number);
         Some((number, connection))
     }
 
-    fn forget(&self, connection: u64) {
+    fn remove(&self, connection: u64) {
         let mut table = self.table.lock();
         table.connections.remove(&connection);
-        table.unproven.remove(&connection);
+        table.unauthenticated.remove(&connection);
     }
 }
 
 /// Binds a non-blocking listener. Port 0 picks a free port.
-pub(crate) fn bind(address: SocketAddr, alone: bool) -> std::io::Result<std::net::TcpListener> {
+pub(crate) fn bind(address: SocketAddr, v6_only: bool) -> std::io::Result<std::net::TcpListener> {
     let socket = socket2::Socket::new(
         socket2::Domain::for_address(address),
         socket2::Type::STREAM,
         Some(socket2::Protocol::TCP),
     )?;
-    if alone && address.is_ipv6() {
+    if v6_only && address.is_ipv6() {
         socket.set_only_v6(true)?;
     }
     socket.set_reuse_address(true)?;
@@ -150,7 +150,7 @@ pub(crate) fn bind(address: SocketAddr, alone: bool) -> std::io::Result<std::net
 /// Accepts connections until `stop` is cancelled.
 pub(crate) async fn listen(
     listener: TcpListener,
-    edge: Arc<Edge>,
+    mux: Arc<ViewerMux>,
     options: Arc<Options>,
     stop: CancellationToken,
     tasks: TaskTracker,
@@ -161,21 +161,21 @@ pub(crate) async fn listen(
             () = stop.cancelled() => return,
         };
         let Ok((stream, peer)) = accepted else {
-            tokio::time::sleep(BREATH).await;
+            tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             continue;
         };
-        let Some((number, connection)) = edge.streams().admit(stop.child_token()) else {
+        let Some((number, connection)) = mux.tcp().admit(stop.child_token()) else {
             metrics::dropped("tcp_connections");
             continue;
         };
-        let (edge, options) = (edge.clone(), options.clone());
+        let (mux, options) = (mux.clone(), options.clone());
         tasks.spawn(async move {
             let path = Path::Tcp {
                 peer,
                 connection: number,
             };
-            serve(stream, path, &connection, &edge, &options).await;
-            edge.streams().forget(number);
+            serve(stream, path, &connection, &mux, &options).await;
+            mux.tcp().remove(number);
         });
     }
 }
@@ -190,42 +190,42 @@ fn tune(stream: &TcpStream, buffer: usize) {
     let _ = socket.set_tcp_congestion(b"bbr");
 }
 
-async fn serve(stream: TcpStream, path: Path, connection: &Connection, edge: &Edge, options: &Options) {
+async fn serve(stream: TcpStream, path: Path, connection: &Connection, mux: &ViewerMux, options: &Options) {
     tune(&stream, options.tcp_buffer);
     let (reader, writer) = stream.into_split();
     tokio::select! {
         () = connection.stop.cancelled() => {}
-        () = read(reader, path, connection, edge, options) => {}
+        () = read(reader, path, connection, mux, options) => {}
         () = write(writer, connection, options.viewer_silence) => {}
     }
 }
 
 /// Dispatches frames until the peer closes, times out or sends an oversized frame.
-async fn read(mut reader: OwnedReadHalf, path: Path, connection: &Connection, edge: &Edge, options: &Options) {
-    let proof_until = Instant::now() + options.handshake_max;
+async fn read(mut reader: OwnedReadHalf, path: Path, connection: &Connection, mux: &ViewerMux, options: &Options) {
+    let handshake_deadline = Instant::now() + options.handshake_max;
     let mut frame = vec![0; DATAGRAM_MAX];
     loop {
-        let until = if connection.proven.load(Ordering::Relaxed) {
+        let until = if connection.authenticated.load(Ordering::Relaxed) {
             Instant::now() + options.viewer_silence
         } else {
-            proof_until
+            handshake_deadline
         };
-        let Ok(Some(length)) = timeout_at(until, one(&mut reader, &mut frame)).await else {
+        let Ok(Some(length)) = timeout_at(until, read_frame(&mut reader, &mut frame)).await else {
             return;
         };
-        edge.take(path, &frame[..length]);
+        mux.dispatch(path, &frame[..length]);
     }
 }
 
 /// Reads one frame and returns its length. `None` at the end of the stream, or if it does not fit in `frame`.
-pub(crate) async fn one(reader: &mut (impl AsyncRead + Unpin), frame: &mut [u8]) -> Option<usize> {
+pub(crate) async fn read_frame(reader: &mut (impl AsyncRead + Unpin), frame: &mut [u8]) -> Option<usize> {
     let length = usize::from(reader.read_u16().await.ok()?);
     let frame = frame.get_mut(..length)?;
     reader.read_exact(frame).await.ok()
 }
 
 /// Writes queued frames until a write fails or times out.
-async fn write(mut writer: OwnedWriteHalf, connection: &Connection, patience: Duration) {
+async fn write(mut writer: OwnedWriteHalf, connection: &Connection, write_timeout: Duration) {
     let mut frames = Vec::new();
     loop {
         connection.queue.lock().take(&mut frames);
@@ -233,7 +233,7 @@ async fn write(mut writer: OwnedWriteHalf, connection: &Connection, patience: Du
             connection.ready.notified().await;
             continue;
         }
-        match timeout(patience, writer.write_all(&frames)).await {
+        match timeout(write_timeout, writer.write_all(&frames)).await {
             Ok(Ok(())) => frames.clear(),
             _ => return,
         }

@@ -6,13 +6,13 @@
 //! viewer out.
 
 /// Bytes beyond the limit that are reserved for control traffic.
-const CONTROL_ROOM: usize = 16 * 1024;
+const CONTROL_RESERVE: usize = 16 * 1024;
 /// Size of a frame's length prefix.
-const LENGTH: usize = 2;
+const PREFIX_LEN: usize = 2;
 
 /// Frames waiting to be written.
 #[derive(Debug)]
-pub(crate) struct Queue {
+pub(crate) struct SendQueue {
     bytes: Vec<u8>,
     max: usize,
     /// Set on overflow. Media is dropped until the next `take`.
@@ -24,10 +24,10 @@ fn is_media(datagram: &[u8]) -> bool {
     matches!(datagram, [128..=191, kind, ..] if !(64..=95).contains(&(kind & 0x7f)))
 }
 
-impl Queue {
+impl SendQueue {
     /// A queue for at most `max` bytes of media.
-    pub(crate) fn new(max: usize) -> Queue {
-        Queue {
+    pub(crate) fn new(max: usize) -> SendQueue {
+        SendQueue {
             bytes: Vec::new(),
             max,
             full: false,
@@ -39,10 +39,10 @@ impl Queue {
         let Ok(length) = u16::try_from(datagram.len()) else {
             return false;
         };
-        let after = self.bytes.len() + LENGTH + datagram.len();
+        let after = self.bytes.len() + PREFIX_LEN + datagram.len();
         let media = is_media(datagram);
-        let room = if media { self.max } else { self.max + CONTROL_ROOM };
-        if after > room || (media && self.full) {
+        let limit = if media { self.max } else { self.max + CONTROL_RESERVE };
+        if after > limit || (media && self.full) {
             self.full |= media;
             return false;
         }
@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn frames_stand_behind_their_lengths() {
-        let mut queue = Queue::new(100);
+        let mut queue = SendQueue::new(100);
         assert!(queue.push(b"ab") && queue.push(b"") && queue.push(b"c"));
         let mut taken = Vec::new();
         queue.take(&mut taken);
@@ -85,14 +85,14 @@ mod tests {
 
     #[test]
     fn what_finds_no_room_is_lost_in_one_piece() {
-        let mut queue = Queue::new(100);
+        let mut queue = SendQueue::new(100);
         let table = [
             (MEDIA, 48, true),
             (MEDIA, 48, true),
             (MEDIA, 12, false),
             // Control traffic has reserved space.
             (STUN, 60, true),
-            (STUN, CONTROL_ROOM, false),
+            (STUN, CONTROL_RESERVE, false),
             (STUN, 60, true),
         ];
         for (index, (first, length, expect)) in table.into_iter().enumerate() {

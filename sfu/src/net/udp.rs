@@ -54,7 +54,7 @@ mod tests {
         let (ours, theirs) = (bound(), bound());
         let (here, there) = (ours.local_addr().unwrap(), theirs.local_addr().unwrap());
         ours.set_nonblocking(true).unwrap();
-        let lane = ours.try_clone().unwrap();
+        let worker = ours.try_clone().unwrap();
         let reader = std::thread::spawn(move || {
             let runtime = Builder::new_current_thread().enable_io().build().unwrap();
             let mut buffer = [0; 64];
@@ -64,7 +64,7 @@ mod tests {
         });
         let mut buffer = [0; 64];
         for _ in 0..1_000 {
-            lane.send_to(b"picture", there).unwrap();
+            worker.send_to(b"picture", there).unwrap();
             theirs.recv(&mut buffer).unwrap();
         }
         theirs.send_to(b"report", here).unwrap();

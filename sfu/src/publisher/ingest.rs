@@ -16,15 +16,15 @@
 
 use crate::error::unavailable;
 use crate::media::Inner;
-use crate::metrics::{self, Way};
-use crate::publisher::sender_reports::{self, Reports};
+use crate::metrics::{self, PeerKind};
+use crate::publisher::sender_reports::{self, SenderReportInterceptor};
 use crate::publisher::session::{Negotiation, Publisher};
-use crate::record::tap::{self, Subject};
+use crate::record::tap::{self, RecordingSource};
 use crate::signaling::publisher_offer;
 use crate::signaling::sdp::{Format, Offer};
-use crate::stream::capture_time::{ACT_URI, Uplink};
-use crate::stream::{Live, Publishing, Source, Stage, Track};
-use crate::transport::dtls_budget::Rationed;
+use crate::stream::capture_time::{ABS_CAPTURE_TIME_URI, UplinkTiming};
+use crate::stream::{KeyframeSource, LiveStream, PublisherHandle, StreamHub, Track};
+use crate::transport::dtls_budget::BudgetedRuntime;
 use crate::{Answer, MediaError, StreamEvent};
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
@@ -49,45 +49,45 @@ use webrtc::peer_connection::{
 };
 
 /// Between two looks for missing packets; the crate's default of 100 ms is a visible freeze.
-const NACK_EVERY: Duration = Duration::from_millis(20);
+const NACK_INTERVAL: Duration = Duration::from_millis(20);
 /// Asks for one packet before it is given up.
 const NACKS_MAX: u16 = 10;
 /// Between two looks at the round trip to a publisher.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const RTT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Asks the seller for keyframes; the gate is the track's.
 struct PublisherSource {
-    asks: mpsc::Sender<u8>,
+    keyframe_requests: mpsc::Sender<u8>,
 }
 
-impl Source for PublisherSource {
-    fn keyframe(&self, track: u8) {
+impl KeyframeSource for PublisherSource {
+    fn request_keyframe(&self, track: u8) {
         // Full: an ask is on its way already.
-        let _ = self.asks.try_send(track);
+        let _ = self.keyframe_requests.try_send(track);
     }
 }
 
 /// What the tracks of one publication share.
 struct Publication {
     media: Weak<Inner>,
-    stage: Arc<Stage>,
+    hub: Arc<StreamHub>,
     session: String,
     stream: String,
     number: u64,
     epoch: u32,
     formats: Vec<Format>,
-    uplink: Arc<Uplink>,
-    live: Mutex<Option<Arc<Live>>>,
-    asks: mpsc::Sender<u8>,
+    uplink: Arc<UplinkTiming>,
+    live: Mutex<Option<Arc<LiveStream>>>,
+    keyframe_requests: mpsc::Sender<u8>,
     /// Whom to ask for a keyframe of a track.
     remotes: Mutex<HashMap<u8, (Arc<dyn TrackRemote>, u32)>>,
     stop: CancellationToken,
 }
 
 /// One source of a medium: the whole of it, or a layer.
-struct Incoming {
+struct IncomingTrack {
     ssrc: u32,
-    live: Arc<Live>,
+    live: Arc<LiveStream>,
     track: Arc<Track>,
     unwrap: Unwrap,
 }
@@ -116,15 +116,15 @@ impl PeerConnectionEventHandler for Handler {
             let stop = publication.stop.clone();
             tokio::select! {
                 () = stop.cancelled() => {}
-                () = publication.take_in(track) => {}
+                () = publication.receive(track) => {}
             }
         });
     }
 }
 
 impl Publication {
-    async fn take_in(self: Arc<Publication>, remote: Arc<dyn TrackRemote>) {
-        let mut sources: Vec<Incoming> = Vec::new();
+    async fn receive(self: Arc<Publication>, remote: Arc<dyn TrackRemote>) {
+        let mut sources: Vec<IncomingTrack> = Vec::new();
         while let Some(event) = remote.poll().await {
             let TrackRemoteEvent::OnRtpPacket(packet) = event else {
                 continue;
@@ -138,7 +138,10 @@ impl Publication {
                     // A second source without a name, or more than there can be.
                     let fits = sources.is_empty() || !(layer.is_empty() || sources[0].track.layer.is_empty());
                     let source = match fits {
-                        true => self.first(&remote, (ssrc, &layer), packet.header.payload_type).await,
+                        true => {
+                            self.add_track(&remote, (ssrc, &layer), packet.header.payload_type)
+                                .await
+                        }
                         false => None,
                     };
                     let Some(source) = source else {
@@ -149,20 +152,25 @@ impl Publication {
                     sources.len() - 1
                 }
             };
-            let Incoming {
+            let IncomingTrack {
                 live, track, unwrap, ..
             } = &mut sources[index];
             let sequence = unwrap.extend(packet.header.sequence_number);
             let Ok(raw) = packet.marshal() else { continue };
-            self.uplink.packet(track, &raw);
-            metrics::packets_in(Way::Publisher, 1);
-            self.stage.push(live, track, sequence, raw.freeze());
+            self.uplink.on_packet(track, &raw);
+            metrics::packets_in(PeerKind::Publisher, 1);
+            self.hub.push(live, track, sequence, raw.freeze());
         }
     }
 
     /// The first packet of a track: the track joins the stream, and the first of all makes it live. `layer`: its name, if it is one of
     /// several.
-    async fn first(&self, remote: &Arc<dyn TrackRemote>, (ssrc, layer): (u32, &str), payload: u8) -> Option<Incoming> {
+    async fn add_track(
+        &self,
+        remote: &Arc<dyn TrackRemote>,
+        (ssrc, layer): (u32, &str),
+        payload: u8,
+    ) -> Option<IncomingTrack> {
         let media = self.media.upgrade()?;
         let format = self.formats.iter().find(|f| f.payload_type == payload)?;
         let (live, track, first) = {
@@ -175,29 +183,29 @@ impl Publication {
             }
             let gap = media.options.keyframe_gap.as_millis() as u64;
             let ring = media.options.ring_packets;
-            let track = Track::new(number, format.codec, format.fmtp.clone(), ring, gap).of_layer(layer);
+            let track = Track::new(number, format.codec, format.fmtp.clone(), ring, gap).with_layer(layer);
             let track = Arc::new(track);
             live.add(track.clone());
             (live, track, first)
         };
         self.remotes.lock().insert(track.number, (remote.clone(), ssrc));
-        let current = Publishing {
+        let current = PublisherHandle {
             session: self.session.clone(),
             stop: self.stop.clone(),
             confirmed: false,
         };
         if first {
-            let before = self.stage.publisher.lock().replace(current);
-            self.stage.news.send_modify(|news| news.local = true);
+            let before = self.hub.publisher.lock().replace(current);
+            self.hub.status.send_modify(|status| status.local = true);
             self.record(&media, &live);
             self.publish(&media, &live);
             if let Some(before) = before {
-                tracing::info!(auction = %self.stage.auction, "a second publisher takes over");
+                tracing::info!(auction = %self.hub.auction, "a second publisher takes over");
                 before.stop.cancel();
             }
             media
-                .tell(StreamEvent::Up {
-                    auction: self.stage.auction.clone(),
+                .emit(StreamEvent::Up {
+                    auction: self.hub.auction.clone(),
                     stream: self.stream.clone(),
                 })
                 .await;
@@ -205,9 +213,9 @@ impl Publication {
             self.publish(&media, &live);
         }
         if format.codec.is_video() {
-            self.stage.ask_keyframe(&live, &track);
+            self.hub.request_keyframe(&live, &track);
         }
-        Some(Incoming {
+        Some(IncomingTrack {
             ssrc,
             live,
             track,
@@ -215,39 +223,39 @@ impl Publication {
         })
     }
 
-    fn make_live(&self) -> Live {
-        Live {
+    fn make_live(&self) -> LiveStream {
+        LiveStream {
             id: self.stream.clone(),
             number: self.number,
             epoch: self.epoch,
             origin: true,
             tracks: ArcSwap::default(),
             source: Box::new(PublisherSource {
-                asks: self.asks.clone(),
+                keyframe_requests: self.keyframe_requests.clone(),
             }),
             tap: OnceLock::new(),
         }
     }
 
     /// Starts the stream's recording, if this node records.
-    fn record(&self, media: &Inner, live: &Arc<Live>) {
-        let Some(how) = &media.options.record else { return };
-        let subject = Subject {
-            auction: &self.stage.auction,
+    fn record(&self, media: &Inner, live: &Arc<LiveStream>) {
+        let Some(options) = &media.options.record else { return };
+        let source = RecordingSource {
+            auction: &self.hub.auction,
             live,
             video: self.formats.iter().any(|format| format.codec.is_video()),
             stop: self.stop.clone(),
         };
-        tap::start(how, subject, media.clock, &media.tasks);
+        tap::start(options, source, media.clock, &media.tasks);
     }
 
-    fn publish(&self, media: &Inner, live: &Arc<Live>) {
-        media.carrier.register(&self.stage, live);
-        self.stage.set_live(Some(live.clone()));
+    fn publish(&self, media: &Inner, live: &Arc<LiveStream>) {
+        media.relay.register(&self.hub, live);
+        self.hub.set_live(Some(live.clone()));
     }
 
     fn is_current(&self) -> bool {
-        self.stage
+        self.hub
             .publisher
             .lock()
             .as_ref()
@@ -258,14 +266,14 @@ impl Publication {
     async fn end(&self, reason: &str) {
         self.stop.cancel();
         let current = {
-            let mut publisher = self.stage.publisher.lock();
+            let mut publisher = self.hub.publisher.lock();
             let current = publisher.as_ref().is_some_and(|p| p.session == self.session);
             if current {
                 *publisher = None;
             }
             current
         };
-        self.stage.pins.fetch_sub(1, Ordering::AcqRel);
+        self.hub.pins.fetch_sub(1, Ordering::AcqRel);
         metrics::publishers(-1.0);
         let Some(media) = self.media.upgrade() else { return };
         // A shutdown also cancels the publication and closes its connection, so it takes precedence.
@@ -275,7 +283,7 @@ impl Publication {
             reason
         };
         tracing::info!(
-            auction = %self.stage.auction,
+            auction = %self.hub.auction,
             stream = self.stream,
             epoch = self.epoch,
             reason,
@@ -284,11 +292,11 @@ impl Publication {
         );
         media.publishers.lock().remove(&self.session);
         if current {
-            self.stage.clear_live(&self.stream);
-            self.stage.news.send_modify(|news| news.local = false);
+            self.hub.clear_live(&self.stream);
+            self.hub.status.send_modify(|status| status.local = false);
             media
-                .tell(StreamEvent::Down {
-                    auction: self.stage.auction.clone(),
+                .emit(StreamEvent::Down {
+                    auction: self.hub.auction.clone(),
                     stream: self.stream.clone(),
                 })
                 .await;
@@ -301,11 +309,11 @@ async fn supervise(
     publication: Arc<Publication>,
     connection: Arc<dyn PeerConnection>,
     mut state: watch::Receiver<RTCPeerConnectionState>,
-    mut asks: mpsc::Receiver<u8>,
+    mut keyframe_requests: mpsc::Receiver<u8>,
     (grace, handshake): (Duration, Duration),
 ) {
     let mut deadline = Some(tokio::time::Instant::now() + handshake);
-    let mut look = tokio::time::interval(LOOK_EVERY);
+    let mut rtt_tick = tokio::time::interval(RTT_INTERVAL);
     let reason = loop {
         let expired = async {
             match deadline {
@@ -316,9 +324,9 @@ async fn supervise(
         tokio::select! {
             () = publication.stop.cancelled() => break "session deleted or superseded",
             () = expired => break "handshake or reconnect timeout",
-            _ = look.tick() => {
+            _ = rtt_tick.tick() => {
                 if let Some(took) = sender_reports::round_trip(&connection).await {
-                    publication.uplink.round_trip(took);
+                    publication.uplink.on_round_trip(took);
                 }
             }
             changed = state.changed() => {
@@ -335,12 +343,12 @@ async fn supervise(
                     _ => {}
                 }
             }
-            Some(track) = asks.recv() => {
+            Some(track) = keyframe_requests.recv() => {
                 let remote = publication.remotes.lock().get(&track).cloned();
                 if let Some((remote, media_ssrc)) = remote {
-                    metrics::keyframe_ask(Way::Publisher);
-                    let ask = PictureLossIndication { sender_ssrc: 0, media_ssrc };
-                    let _ = remote.write_rtcp(vec![Box::new(ask)]).await;
+                    metrics::keyframe_request(PeerKind::Publisher);
+                    let pli = PictureLossIndication { sender_ssrc: 0, media_ssrc };
+                    let _ = remote.write_rtcp(vec![Box::new(pli)]).await;
                 }
             }
         }
@@ -353,25 +361,27 @@ async fn build(
     media: &Inner,
     formats: &[Format],
     handler: Arc<Handler>,
-    uplink: &Arc<Uplink>,
+    uplink: &Arc<UplinkTiming>,
 ) -> Result<Arc<dyn PeerConnection>, MediaError> {
     let options = &media.options;
     let mut engine = publisher_offer::engine(formats).map_err(unavailable)?;
     configure_simulcast_extension_headers(&mut engine).map_err(unavailable)?;
     for kind in [RtpCodecKind::Video, RtpCodecKind::Audio] {
-        let capability = RTCRtpHeaderExtensionCapability { uri: ACT_URI.into() };
+        let capability = RTCRtpHeaderExtensionCapability {
+            uri: ABS_CAPTURE_TIME_URI.into(),
+        };
         engine
             .register_header_extension(capability, kind, None)
             .map_err(unavailable)?;
     }
     let nack = NackGeneratorBuilder::new()
         .with_size(1024)
-        .with_interval(NACK_EVERY)
+        .with_interval(NACK_INTERVAL)
         .with_max_nacks_per_packet(NACKS_MAX)
         .build();
     let registry = Registry::new()
         .with(Slot::NackGenerator, nack)
-        .with(sender_reports::SLOT, Reports::new(uplink.clone()));
+        .with(sender_reports::SLOT, SenderReportInterceptor::new(uplink.clone()));
     let registry = configure_rtcp_reports(registry);
     let registry = configure_twcc_receiver_only(registry, &mut engine).map_err(unavailable)?;
     let settings = SettingEngineBuilder::new()
@@ -384,14 +394,17 @@ async fn build(
             Some(Duration::from_secs(1)),
         )
         .build();
-    let berth = media.berths.next(options).ok_or(MediaError::Busy("publisher ports"))?;
+    let addresses = media
+        .port_pool
+        .next(options)
+        .ok_or(MediaError::Busy("publisher ports"))?;
     let connection = PeerConnectionBuilder::new()
         .with_media_engine(engine)
         .with_interceptor_registry(registry)
         .with_setting_engine(settings)
-        .with_runtime(Arc::new(Rationed))
+        .with_runtime(Arc::new(BudgetedRuntime))
         .with_handler(handler)
-        .with_udp_addrs(berth)
+        .with_udp_addrs(addresses)
         .build()
         .await
         .map_err(unavailable)?;
@@ -414,25 +427,25 @@ async fn negotiate(negotiation: &Negotiation, offer: &str, kinds: &[RtpCodecKind
 /// Takes a seller's offer for a stage, which the caller has pinned.
 pub(crate) async fn publish(
     media: &Arc<Inner>,
-    stage: Arc<Stage>,
+    hub: Arc<StreamHub>,
     session: String,
     stream: String,
     offer: &str,
 ) -> Result<Answer, MediaError> {
     let parsed = Offer::parse(offer, media.options.sdp_max)?;
     let kinds = publisher_offer::kinds(&parsed)?;
-    let (asks, asked) = mpsc::channel(8);
+    let (keyframe_requests, requests_rx) = mpsc::channel(8);
     let publication = Arc::new(Publication {
         media: Arc::downgrade(media),
-        stage,
+        hub,
         session: session.clone(),
         stream,
         number: rand::random(),
         epoch: media.epoch.fetch_add(1, Ordering::Relaxed),
         formats: publisher_offer::formats(&parsed),
-        uplink: Uplink::new(media.clock, offer),
+        uplink: UplinkTiming::new(media.clock, offer),
         live: Mutex::new(None),
-        asks,
+        keyframe_requests,
         remotes: Mutex::default(),
         stop: media.stop.child_token(),
     });
@@ -460,10 +473,10 @@ pub(crate) async fn publish(
     media.publishers.lock().insert(session.clone(), Arc::new(publisher));
     metrics::publishers(1.0);
     // From here on the pin is the publication's; its end takes it away.
-    publication.stage.pins.fetch_add(1, Ordering::AcqRel);
+    publication.hub.pins.fetch_add(1, Ordering::AcqRel);
     let times = (media.options.publisher_grace, media.options.handshake_max);
     media
         .tasks
-        .spawn(supervise(publication, connection, states, asked, times));
+        .spawn(supervise(publication, connection, states, requests_rx, times));
     Ok(Answer { session, sdp })
 }

@@ -9,12 +9,12 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 /// Allocates publisher ports.
 #[derive(Debug, Default)]
-pub(crate) struct Berths {
+pub(crate) struct PortPool {
     /// Round-robin cursor, so that concurrent publishers do not probe the same port.
-    turn: AtomicU32,
+    cursor: AtomicU32,
 }
 
-impl Berths {
+impl PortPool {
     /// The addresses for the next publisher to bind. `None` if every port in the range is in use.
     pub(crate) fn next(&self, options: &Options) -> Option<Vec<SocketAddr>> {
         let all = |port| {
@@ -26,8 +26,8 @@ impl Berths {
         }
         let count = u32::try_from(options.publishers_max).unwrap_or(u32::MAX).max(1);
         (0..count).find_map(|_| {
-            let place = self.turn.fetch_add(1, Ordering::Relaxed) % count;
-            let port = u16::try_from(u32::from(options.publisher_port) + place).ok()?;
+            let offset = self.cursor.fetch_add(1, Ordering::Relaxed) % count;
+            let port = u16::try_from(u32::from(options.publisher_port) + offset).ok()?;
             let addresses = all(port);
             let free = |address: &SocketAddr| UdpSocket::bind(address).is_ok();
             addresses.iter().all(free).then_some(addresses)
@@ -83,15 +83,15 @@ mod tests {
     #[test]
     fn each_publisher_gets_a_free_port_of_the_row() {
         let (port, first, second) = pair();
-        let (berths, options) = (Berths::default(), options(port, 2));
-        assert_eq!(berths.next(&options), None, "both are taken");
+        let (port_pool, options) = (PortPool::default(), options(port, 2));
+        assert_eq!(port_pool.next(&options), None, "both are taken");
         drop(second);
         for _ in 0..2 {
-            let given = berths.next(&options).unwrap();
+            let given = port_pool.next(&options).unwrap();
             assert_eq!(given, [SocketAddr::new(options.ip, port + 1)]);
         }
         drop(first);
-        let both = [berths.next(&options).unwrap(), berths.next(&options).unwrap()];
+        let both = [port_pool.next(&options).unwrap(), port_pool.next(&options).unwrap()];
         assert_ne!(both[0], both[1], "those who come together don't meet");
     }
 
@@ -99,7 +99,7 @@ mod tests {
     fn without_a_row_the_system_chooses_and_each_family_has_a_socket() {
         let mut options = options(0, 2);
         options.ip_also = Some(Ipv6Addr::LOCALHOST.into());
-        let given = Berths::default().next(&options).unwrap();
+        let given = PortPool::default().next(&options).unwrap();
         let given: Vec<String> = given.iter().map(ToString::to_string).collect();
         assert_eq!(given, ["127.0.0.1:0", "[::1]:0"]);
     }
@@ -109,8 +109,8 @@ mod tests {
         let sdp = "v=0\r\no=- 1 1 IN IP4 10.0.0.5\r\n\
                    a=candidate:1 1 udp 2130706431 10.0.0.5 40000 typ host\r\n\
                    a=candidate:2 1 udp 2130706431 2001:db8::5 40000 typ host\r\n";
-        let told = announced(sdp, Some("203.0.113.7".parse().unwrap()));
-        assert_eq!(told, sdp.replace("10.0.0.5 40000", "203.0.113.7 40000"));
+        let rewritten = announced(sdp, Some("203.0.113.7".parse().unwrap()));
+        assert_eq!(rewritten, sdp.replace("10.0.0.5 40000", "203.0.113.7 40000"));
         assert_eq!(announced(sdp, None), sdp);
     }
 }

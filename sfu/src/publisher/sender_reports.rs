@@ -3,7 +3,7 @@
 //! The interceptor passes every packet on. It sits closest to the socket, because a report's arrival time must be
 //! accurate.
 
-use crate::stream::capture_time::Uplink;
+use crate::stream::capture_time::UplinkTiming;
 use rtc::interceptor::{Interceptor, Packet, Slot, StreamInfo, TaggedPacket};
 use rtc::rtcp::sender_report::SenderReport;
 use rtc::sansio::Protocol;
@@ -28,23 +28,23 @@ pub(crate) async fn round_trip(connection: &Arc<dyn PeerConnection>) -> Option<D
 }
 
 /// Passes incoming sender reports to an `UplinkTiming`.
-pub(crate) struct Reports {
-    uplink: Arc<Uplink>,
-    inward: VecDeque<TaggedPacket>,
-    outward: VecDeque<TaggedPacket>,
+pub(crate) struct SenderReportInterceptor {
+    uplink: Arc<UplinkTiming>,
+    incoming: VecDeque<TaggedPacket>,
+    outgoing: VecDeque<TaggedPacket>,
 }
 
-impl Reports {
-    pub(crate) fn new(uplink: Arc<Uplink>) -> Reports {
-        Reports {
+impl SenderReportInterceptor {
+    pub(crate) fn new(uplink: Arc<UplinkTiming>) -> SenderReportInterceptor {
+        SenderReportInterceptor {
             uplink,
-            inward: VecDeque::new(),
-            outward: VecDeque::new(),
+            incoming: VecDeque::new(),
+            outgoing: VecDeque::new(),
         }
     }
 }
 
-impl Protocol<TaggedPacket, TaggedPacket, ()> for Reports {
+impl Protocol<TaggedPacket, TaggedPacket, ()> for SenderReportInterceptor {
     type Rout = TaggedPacket;
     type Wout = TaggedPacket;
     type Eout = ();
@@ -58,28 +58,28 @@ impl Protocol<TaggedPacket, TaggedPacket, ()> for Reports {
                 .filter_map(|packet| packet.as_any().downcast_ref::<SenderReport>())
             {
                 self.uplink
-                    .report(report.ssrc, report.ntp_time, report.rtp_time, message.now);
+                    .on_sender_report(report.ssrc, report.ntp_time, report.rtp_time, message.now);
             }
         }
-        self.inward.push_back(message);
+        self.incoming.push_back(message);
         Ok(())
     }
 
     fn poll_read(&mut self) -> Option<TaggedPacket> {
-        self.inward.pop_front()
+        self.incoming.pop_front()
     }
 
     fn handle_write(&mut self, message: TaggedPacket) -> Result<(), Error> {
-        self.outward.push_back(message);
+        self.outgoing.push_back(message);
         Ok(())
     }
 
     fn poll_write(&mut self) -> Option<TaggedPacket> {
-        self.outward.pop_front()
+        self.outgoing.pop_front()
     }
 }
 
-impl Interceptor for Reports {
+impl Interceptor for SenderReportInterceptor {
     fn bind_local_stream(&mut self, _: &StreamInfo) {}
     fn unbind_local_stream(&mut self, _: &StreamInfo) {}
     fn bind_remote_stream(&mut self, _: &StreamInfo) {}

@@ -81,7 +81,7 @@ impl Publisher {
                 let restarted = trickle_ice::restarted(&offer.0, ufrag, password);
                 let answer = self.negotiation.answer(&restarted).await?;
                 *offer = (restarted, ufrag.into());
-                Some(trickle_ice::of_answer(&answer))
+                Some(trickle_ice::from_answer(&answer))
             }
             None => None,
         };

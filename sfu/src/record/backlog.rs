@@ -10,19 +10,19 @@ use std::collections::VecDeque;
 use tokio::sync::Notify;
 
 /// Maximum queued segments and placeholders. Reaching it, which takes constantly changing tracks, ends the recording.
-const WAITING_MAX: usize = 1_024;
+const QUEUE_MAX: usize = 1_024;
 
 #[derive(Debug, Default)]
-struct Held {
+struct BacklogState {
     waiting: VecDeque<Segment>,
     /// Queued segments that still have their data.
-    whole: usize,
+    with_data: usize,
     ended: bool,
 }
 
 /// The result of queueing a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Room {
+pub(crate) enum PushOutcome {
     /// Queued with its data.
     Kept,
     /// Queued as a placeholder.
@@ -35,8 +35,8 @@ pub(crate) enum Room {
 #[derive(Debug)]
 pub(crate) struct Backlog {
     bound: usize,
-    held: Mutex<Held>,
-    news: Notify,
+    state: Mutex<BacklogState>,
+    notify: Notify,
 }
 
 impl Backlog {
@@ -44,48 +44,48 @@ impl Backlog {
     pub(crate) fn new(bound: usize) -> Backlog {
         Backlog {
             bound: bound.max(1),
-            held: Mutex::default(),
-            news: Notify::new(),
+            state: Mutex::default(),
+            notify: Notify::new(),
         }
     }
 
     /// Queues a segment without blocking.
-    pub(crate) fn push(&self, mut segment: Segment) -> Room {
-        let mut held = self.held.lock();
-        if held.ended || held.waiting.len() >= WAITING_MAX {
-            held.ended = true;
-            self.news.notify_one();
-            return Room::Ended;
+    pub(crate) fn push(&self, mut segment: Segment) -> PushOutcome {
+        let mut state = self.state.lock();
+        if state.ended || state.waiting.len() >= QUEUE_MAX {
+            state.ended = true;
+            self.notify.notify_one();
+            return PushOutcome::Ended;
         }
-        let room = if held.whole < self.bound {
-            held.whole += 1;
-            Room::Kept
+        let outcome = if state.with_data < self.bound {
+            state.with_data += 1;
+            PushOutcome::Kept
         } else {
             segment.bytes = Vec::new();
-            Room::Dropped
+            PushOutcome::Dropped
         };
-        match held.waiting.back_mut() {
-            Some(last) if room == Room::Dropped && last.bytes.is_empty() && segment.init.is_none() => {
+        match state.waiting.back_mut() {
+            Some(last) if outcome == PushOutcome::Dropped && last.bytes.is_empty() && segment.init.is_none() => {
                 last.duration_us = (segment.start_us + segment.duration_us).saturating_sub(last.start_us);
                 last.mark = segment.mark.or(last.mark);
             }
-            _ => held.waiting.push_back(segment),
+            _ => state.waiting.push_back(segment),
         }
-        drop(held);
-        self.news.notify_one();
-        room
+        drop(state);
+        self.notify.notify_one();
+        outcome
     }
 
     /// Closes the queue. Queued segments can still be read.
     pub(crate) fn end(&self) {
-        self.held.lock().ended = true;
-        self.news.notify_one();
+        self.state.lock().ended = true;
+        self.notify.notify_one();
     }
 
     fn pop(&self) -> Result<Segment, bool> {
-        let mut held = self.held.lock();
-        let segment = held.waiting.pop_front().ok_or(held.ended)?;
-        held.whole -= usize::from(!segment.bytes.is_empty());
+        let mut state = self.state.lock();
+        let segment = state.waiting.pop_front().ok_or(state.ended)?;
+        state.with_data -= usize::from(!segment.bytes.is_empty());
         Ok(segment)
     }
 
@@ -95,7 +95,7 @@ impl Backlog {
             match self.pop() {
                 Ok(segment) => return Some(segment),
                 Err(true) => return None,
-                Err(false) => self.news.notified().await,
+                Err(false) => self.notify.notified().await,
             }
         }
     }
@@ -123,18 +123,24 @@ mod tests {
     #[tokio::test]
     async fn what_finds_no_room_is_one_hole_in_its_place() {
         let backlog = Backlog::new(2);
-        let pushed: Vec<Room> = (1..=5).map(|n| backlog.push(segment(n, n == 1))).collect();
+        let pushed: Vec<PushOutcome> = (1..=5).map(|n| backlog.push(segment(n, n == 1))).collect();
         assert_eq!(
             pushed,
-            [Room::Kept, Room::Kept, Room::Dropped, Room::Dropped, Room::Dropped]
+            [
+                PushOutcome::Kept,
+                PushOutcome::Kept,
+                PushOutcome::Dropped,
+                PushOutcome::Dropped,
+                PushOutcome::Dropped
+            ]
         );
         // A segment with a new initialization segment is not merged, so that the latter is kept.
-        assert_eq!(backlog.push(segment(6, true)), Room::Dropped);
+        assert_eq!(backlog.push(segment(6, true)), PushOutcome::Dropped);
         let first = backlog.next().await;
         assert_eq!(first.map(|s| (s.number, s.bytes.len())), Some((1, 1)));
-        assert_eq!(backlog.push(segment(7, false)), Room::Kept);
+        assert_eq!(backlog.push(segment(7, false)), PushOutcome::Kept);
         backlog.end();
-        assert_eq!(backlog.push(segment(8, false)), Room::Ended);
+        assert_eq!(backlog.push(segment(8, false)), PushOutcome::Ended);
         let mut rest = Vec::new();
         while let Some(s) = backlog.next().await {
             rest.push((s.number, s.start_us, s.duration_us, s.init.is_some(), s.bytes.len()));
@@ -154,8 +160,8 @@ mod tests {
     fn holes_have_a_bound_too() {
         let backlog = Backlog::new(1);
         let kept = (1..)
-            .take_while(|n| backlog.push(segment(*n, true)) != Room::Ended)
+            .take_while(|n| backlog.push(segment(*n, true)) != PushOutcome::Ended)
             .count();
-        assert_eq!(kept, WAITING_MAX);
+        assert_eq!(kept, QUEUE_MAX);
     }
 }

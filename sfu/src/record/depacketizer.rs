@@ -42,42 +42,42 @@ pub struct Frame {
 
 /// A frame under assembly.
 #[derive(Debug)]
-struct Open {
+struct PartialFrame {
     timestamp: u32,
     key: bool,
-    picture: h264::Picture,
+    unit: h264::AccessUnit,
 }
 
 /// Reassembles one track's frames.
 #[derive(Debug)]
-pub struct Assembler {
+pub struct Depacketizer {
     codec: Codec,
     window: u64,
     next: Option<u64>,
-    held: BTreeMap<u64, Packet>,
-    open: Option<Open>,
+    buffered: BTreeMap<u64, Packet>,
+    partial: Option<PartialFrame>,
     /// Frames are discarded until the next keyframe.
-    waits: bool,
+    needs_keyframe: bool,
     after_loss: bool,
     ticks: Option<u64>,
     lost: u64,
-    sets: h264::Sets,
+    sets: h264::ParameterSets,
 }
 
-impl Assembler {
+impl Depacketizer {
     /// `window` is the number of packets to buffer while an earlier one is missing.
-    pub fn new(codec: Codec, window: usize) -> Assembler {
-        Assembler {
+    pub fn new(codec: Codec, window: usize) -> Depacketizer {
+        Depacketizer {
             codec,
             window: window.max(1) as u64,
             next: None,
-            held: BTreeMap::new(),
-            open: None,
-            waits: codec.is_video(),
+            buffered: BTreeMap::new(),
+            partial: None,
+            needs_keyframe: codec.is_video(),
             after_loss: false,
             ticks: None,
             lost: 0,
-            sets: h264::Sets::default(),
+            sets: h264::ParameterSets::default(),
         }
     }
 
@@ -87,7 +87,7 @@ impl Assembler {
     }
 
     /// The latest H.264 parameter sets.
-    pub fn sets(&self) -> &h264::Sets {
+    pub fn sets(&self) -> &h264::ParameterSets {
         &self.sets
     }
 
@@ -97,28 +97,28 @@ impl Assembler {
         if self.next.is_some_and(|next| packet.sequence < next) {
             return frames;
         }
-        self.held.entry(packet.sequence).or_insert(packet);
-        while let Some((&first, _)) = self.held.first_key_value() {
+        self.buffered.entry(packet.sequence).or_insert(packet);
+        while let Some((&first, _)) = self.buffered.first_key_value() {
             let next = *self.next.get_or_insert(first);
-            let newest = self.held.last_key_value().map_or(first, |(newest, _)| *newest);
+            let newest = self.buffered.last_key_value().map_or(first, |(newest, _)| *newest);
             if first != next {
                 if newest - next < self.window {
                     break;
                 }
                 self.lost += first - next;
-                self.damaged();
+                self.on_loss();
             }
             self.next = Some(first + 1);
-            if let Some((_, packet)) = self.held.pop_first() {
+            if let Some((_, packet)) = self.buffered.pop_first() {
                 self.in_order(packet, &mut frames);
             }
         }
         frames
     }
 
-    fn damaged(&mut self) {
-        self.open = None;
-        self.waits = self.codec.is_video();
+    fn on_loss(&mut self) {
+        self.partial = None;
+        self.needs_keyframe = self.codec.is_video();
         self.after_loss = true;
     }
 
@@ -132,68 +132,68 @@ impl Assembler {
         }
         // A new timestamp also ends a frame, in case its last packet had no marker.
         if self
-            .open
+            .partial
             .as_ref()
-            .is_some_and(|open| open.timestamp != packet.timestamp)
+            .is_some_and(|partial| partial.timestamp != packet.timestamp)
         {
-            self.close(frames);
+            self.finish_frame(frames);
         }
-        if self.open.is_none() {
-            if self.waits && !self.codec.starts_keyframe(&packet.payload) {
+        if self.partial.is_none() {
+            if self.needs_keyframe && !self.codec.starts_keyframe(&packet.payload) {
                 return;
             }
-            self.open = Some(Open {
+            self.partial = Some(PartialFrame {
                 timestamp: packet.timestamp,
                 key: self.codec.starts_keyframe(&packet.payload),
-                picture: h264::Picture::default(),
+                unit: h264::AccessUnit::default(),
             });
         }
         if self.append(&packet.payload).is_none() {
             self.lost += 1;
-            self.damaged();
+            self.on_loss();
             return;
         }
         if packet.marker {
-            self.close(frames);
+            self.finish_frame(frames);
         }
     }
 
     /// Appends a payload to the partial frame. Returns `None` if it is malformed or the frame grows too large.
     fn append(&mut self, payload: &Bytes) -> Option<()> {
-        let open = self.open.as_mut()?;
+        let partial = self.partial.as_mut()?;
         match self.codec {
             Codec::Vp8 => {
                 let rest = payload.get(vp8_descriptor(payload)?..)?;
-                open.picture.bytes.extend_from_slice(rest);
+                partial.unit.bytes.extend_from_slice(rest);
             }
             Codec::Vp9 => {
                 let rest = Vp9Packet::default().depacketize(payload).ok()?;
-                open.picture.bytes.extend_from_slice(&rest);
+                partial.unit.bytes.extend_from_slice(&rest);
             }
-            Codec::H264 => open.picture.append(payload, &mut self.sets)?,
+            Codec::H264 => partial.unit.append(payload, &mut self.sets)?,
             _ => return None,
         }
-        (open.picture.bytes.len() <= FRAME_MAX).then_some(())
+        (partial.unit.bytes.len() <= FRAME_MAX).then_some(())
     }
 
-    fn close(&mut self, frames: &mut Vec<Frame>) {
-        let Some(open) = self.open.take() else { return };
-        if !open.picture.is_whole() {
+    fn finish_frame(&mut self, frames: &mut Vec<Frame>) {
+        let Some(partial) = self.partial.take() else { return };
+        if !partial.unit.is_complete() {
             self.lost += 1;
-            self.damaged();
+            self.on_loss();
             return;
         }
         let key = if self.codec == Codec::H264 {
-            open.picture.idr
+            partial.unit.idr
         } else {
-            open.key
+            partial.key
         };
         // Parameter sets on their own leave the frame empty.
-        if open.picture.bytes.is_empty() || (self.waits && !key) {
+        if partial.unit.bytes.is_empty() || (self.needs_keyframe && !key) {
             return;
         }
-        self.waits = false;
-        let frame = self.frame(open.timestamp, key, open.picture.bytes);
+        self.needs_keyframe = false;
+        let frame = self.frame(partial.timestamp, key, partial.unit.bytes);
         frames.push(frame);
     }
 

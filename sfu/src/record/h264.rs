@@ -12,7 +12,7 @@ const FU_A: u8 = 28;
 
 /// The latest sequence and picture parameter sets. Each is empty until received.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Sets {
+pub struct ParameterSets {
     /// Sequence parameter set, including its NAL header.
     pub sps: Vec<u8>,
     /// Picture parameter set, including its NAL header.
@@ -21,16 +21,16 @@ pub struct Sets {
 
 /// One frame's length-prefixed NAL units.
 #[derive(Debug, Default)]
-pub(super) struct Picture {
+pub(super) struct AccessUnit {
     pub(super) bytes: Vec<u8>,
     pub(super) idr: bool,
     /// Offset of the FU-A unit under assembly. Its length is written with the last fragment.
     fragment: Option<usize>,
 }
 
-impl Picture {
+impl AccessUnit {
     /// Appends a payload's NAL units. Returns `None` if it is malformed.
-    pub(super) fn append(&mut self, payload: &[u8], sets: &mut Sets) -> Option<()> {
+    pub(super) fn append(&mut self, payload: &[u8], sets: &mut ParameterSets) -> Option<()> {
         let first = *payload.first()?;
         match first & 0x1f {
             1..=23 => self.unit(payload, sets),
@@ -68,7 +68,7 @@ impl Picture {
         Some(())
     }
 
-    fn unit(&mut self, unit: &[u8], sets: &mut Sets) -> Option<()> {
+    fn unit(&mut self, unit: &[u8], sets: &mut ParameterSets) -> Option<()> {
         if self.fragment.is_some() {
             return None;
         }
@@ -87,18 +87,18 @@ impl Picture {
     }
 
     /// Whether no fragmented unit is left unfinished.
-    pub(super) fn is_whole(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         self.fragment.is_none()
     }
 }
 
 /// Reads bits, most significant first.
-struct Bits<'a> {
+struct BitReader<'a> {
     bytes: &'a [u8],
     at: usize,
 }
 
-impl Bits<'_> {
+impl BitReader<'_> {
     fn bit(&mut self) -> Option<u32> {
         let byte = *self.bytes.get(self.at / 8)?;
         let bit = byte >> (7 - self.at % 8) & 1;
@@ -111,7 +111,7 @@ impl Bits<'_> {
     }
 
     /// Reads an unsigned Exp-Golomb code. It also skips a signed one, which has the same length.
-    fn number(&mut self) -> Option<u32> {
+    fn exp_golomb(&mut self) -> Option<u32> {
         let mut zeros = 0;
         while self.bit()? == 0 {
             zeros += 1;
@@ -123,7 +123,7 @@ impl Bits<'_> {
     }
 
     fn signed(&mut self) -> Option<i32> {
-        let number = self.number()? as i32;
+        let number = self.exp_golomb()? as i32;
         Some(if number % 2 == 0 { -(number / 2) } else { number / 2 + 1 })
     }
 
@@ -148,17 +148,17 @@ pub fn size(sps: &[u8]) -> Option<(u16, u16)> {
             bytes.push(byte);
         }
     }
-    let mut bits = Bits { bytes: &bytes, at: 24 };
+    let mut bits = BitReader { bytes: &bytes, at: 24 };
     let profile = *bytes.first()?;
-    bits.number()?;
+    bits.exp_golomb()?;
     let mut chroma = 1;
     if [100, 110, 122, 244, 44, 83, 86, 118, 128].contains(&profile) {
-        chroma = bits.number()?;
+        chroma = bits.exp_golomb()?;
         if chroma == 3 {
             bits.bit()?;
         }
-        bits.number()?;
-        bits.number()?;
+        bits.exp_golomb()?;
+        bits.exp_golomb()?;
         bits.bit()?;
         if bits.bit()? == 1 {
             for list in 0..if chroma == 3 { 12 } else { 8 } {
@@ -168,22 +168,22 @@ pub fn size(sps: &[u8]) -> Option<(u16, u16)> {
             }
         }
     }
-    bits.number()?;
-    match bits.number()? {
-        0 => drop(bits.number()?),
+    bits.exp_golomb()?;
+    match bits.exp_golomb()? {
+        0 => drop(bits.exp_golomb()?),
         1 => {
             bits.bit()?;
-            bits.number()?;
-            bits.number()?;
-            for _ in 0..bits.number()?.min(255) {
-                bits.number()?;
+            bits.exp_golomb()?;
+            bits.exp_golomb()?;
+            for _ in 0..bits.exp_golomb()?.min(255) {
+                bits.exp_golomb()?;
             }
         }
         _ => {}
     }
-    bits.number()?;
+    bits.exp_golomb()?;
     bits.bit()?;
-    let (width, rows) = ((bits.number()? + 1) * 16, bits.number()? + 1);
+    let (width, rows) = ((bits.exp_golomb()? + 1) * 16, bits.exp_golomb()? + 1);
     let frames = bits.bit()?;
     if frames == 0 {
         bits.bit()?;
@@ -194,8 +194,14 @@ pub fn size(sps: &[u8]) -> Option<(u16, u16)> {
     if bits.bit()? == 1 {
         let unit_x = if chroma == 1 || chroma == 2 { 2 } else { 1 };
         let unit_y = (if chroma == 1 { 2 } else { 1 }) * (2 - frames);
-        cut_x = bits.number()?.checked_add(bits.number()?)?.checked_mul(unit_x)?;
-        cut_y = bits.number()?.checked_add(bits.number()?)?.checked_mul(unit_y)?;
+        cut_x = bits
+            .exp_golomb()?
+            .checked_add(bits.exp_golomb()?)?
+            .checked_mul(unit_x)?;
+        cut_y = bits
+            .exp_golomb()?
+            .checked_add(bits.exp_golomb()?)?
+            .checked_mul(unit_y)?;
     }
     let fits = |whole: u32, cut: u32| u16::try_from(whole.checked_sub(cut)?).ok().filter(|size| *size > 0);
     Some((fits(width, cut_x)?, fits(height, cut_y)?))

@@ -33,12 +33,12 @@ pub struct Video {
     /// Height in pixels.
     pub height: u16,
     /// H.264 parameter sets. Empty for other codecs.
-    pub sets: h264::Sets,
+    pub sets: h264::ParameterSets,
 }
 
 impl Video {
     /// Reads the format from a keyframe. Returns `None` if it is malformed or the codec is unsupported.
-    pub fn of(codec: Codec, key: &[u8], sets: &h264::Sets) -> Option<Video> {
+    pub fn of(codec: Codec, key: &[u8], sets: &h264::ParameterSets) -> Option<Video> {
         let (width, height) = match codec {
             Codec::Vp8 => vp8_size(key)?,
             Codec::Vp9 => vp9_size(key)?,
@@ -48,7 +48,7 @@ impl Video {
         let sets = if codec == Codec::H264 {
             sets.clone()
         } else {
-            h264::Sets::default()
+            h264::ParameterSets::default()
         };
         Some(Video {
             codec,
@@ -59,7 +59,7 @@ impl Video {
     }
 
     /// Whether `other` can share this format's initialization segment. VP8 and VP9 carry their size in every keyframe.
-    pub fn serves(&self, other: &Video) -> bool {
+    pub fn is_compatible(&self, other: &Video) -> bool {
         self.codec == other.codec && (self.codec != Codec::H264 || self == other)
     }
 

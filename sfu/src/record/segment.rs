@@ -5,7 +5,7 @@
 //! video again and drops the old layer's frames that overlap the new one.
 
 use crate::record::depacketizer::Frame;
-use crate::record::h264::Sets;
+use crate::record::h264::ParameterSets;
 use crate::record::mp4::{self, BoxError, Sample, Tracks, Video};
 use forward::Codec;
 use ring::digest::{SHA256, digest};
@@ -66,18 +66,18 @@ pub fn sha256(bytes: &[u8]) -> String {
 
 /// One track's samples that are not in a segment yet.
 #[derive(Debug, Default)]
-struct Line {
+struct TrackBuffer {
     /// The first frame's RTP time and its position on the recording's timeline.
     anchor: Option<(u64, u64)>,
     samples: Vec<Sample>,
     /// The most recent sample duration, used for a sample that has no successor.
-    usual: u32,
+    last_duration: u32,
     bytes: usize,
     /// End time of the samples already emitted.
     taken: u64,
 }
 
-impl Line {
+impl TrackBuffer {
     fn place(&mut self, ticks: u64, since_start_us: u64, rate: u64) -> u64 {
         let (first, at) = match self.anchor {
             Some(anchor) => anchor,
@@ -106,12 +106,12 @@ impl Line {
                 return false;
             };
             last.duration = u32::try_from(duration).unwrap_or(u32::MAX);
-            self.usual = last.duration;
+            self.last_duration = last.duration;
         }
         self.bytes += data.len();
         self.samples.push(Sample {
             at,
-            duration: self.usual.max(1),
+            duration: self.last_duration.max(1),
             key,
             data,
         });
@@ -140,15 +140,15 @@ pub struct Segmenter {
     codec: Option<Codec>,
     /// Start of the recording.
     start_us: Option<u64>,
-    video: Line,
-    audio: Line,
+    video: TrackBuffer,
+    audio: TrackBuffer,
     tracks: Tracks,
-    told: Option<Tracks>,
+    init_tracks: Option<Tracks>,
     number: u32,
     lossy: bool,
     full: bool,
     /// Whether the next video frame belongs to a different layer.
-    turns: bool,
+    is_switching: bool,
 }
 
 const VIDEO_RATE: u64 = 90_000;
@@ -165,20 +165,20 @@ impl Segmenter {
             limits,
             codec,
             start_us: None,
-            video: Line::default(),
-            audio: Line::default(),
+            video: TrackBuffer::default(),
+            audio: TrackBuffer::default(),
             tracks: Tracks::default(),
-            told: None,
+            init_tracks: None,
             number: 0,
             lossy: false,
             full: false,
-            turns: false,
+            is_switching: false,
         }
     }
 
     /// Announces a layer switch, which takes effect at the next keyframe.
-    pub fn turn(&mut self) {
-        self.turns = true;
+    pub fn switch_layer(&mut self) {
+        self.is_switching = true;
     }
 
     /// Adds an audio frame and returns the segment that it ends, if any. `at_us` is its capture or arrival time, on a
@@ -195,30 +195,30 @@ impl Segmenter {
         let first = self.audio.samples.first().map_or(at, |first| first.at);
         let due = self.codec.is_none() && us(at - first.min(at), AUDIO_RATE) >= self.limits.segment_ms * 1_000;
         let segment = if due { self.cut(at, AUDIO_RATE)? } else { None };
-        if self.room(frame.data.len()) && !self.audio.push(at, true, frame.data) {
+        if self.has_space(frame.data.len()) && !self.audio.push(at, true, frame.data) {
             self.lossy = true;
         }
         Ok(segment)
     }
 
     /// Adds a video frame and returns the segment that it ends, if any. `sets` are the current H.264 parameter sets.
-    pub fn video(&mut self, frame: Frame, at_us: u64, sets: &Sets) -> Result<Option<Segment>, BoxError> {
+    pub fn video(&mut self, frame: Frame, at_us: u64, sets: &ParameterSets) -> Result<Option<Segment>, BoxError> {
         let Some(codec) = self.codec else { return Ok(None) };
-        let seen = if frame.key {
+        let format = if frame.key {
             Video::of(codec, &frame.data, sets)
         } else {
             None
         };
-        if seen.is_none() && (self.tracks.video.is_none() || self.turns) {
+        if format.is_none() && (self.tracks.video.is_none() || self.is_switching) {
             return Ok(None);
         }
-        if std::mem::take(&mut self.turns) {
+        if std::mem::take(&mut self.is_switching) {
             self.video.anchor = None;
         }
         let start = *self.start_us.get_or_insert(at_us);
         let at = self.video.place(frame.ticks, at_us.saturating_sub(start), VIDEO_RATE);
         let first = self.video.samples.first().map_or(at, |first| first.at);
-        let changed = matches!((&self.tracks.video, &seen), (Some(old), Some(new)) if !old.serves(new));
+        let changed = matches!((&self.tracks.video, &format), (Some(old), Some(new)) if !old.is_compatible(new));
         let due = us(at - first.min(at), VIDEO_RATE) >= self.limits.segment_ms * 1_000;
         let segment = if frame.key && (due || changed || self.full) {
             self.cut(at, VIDEO_RATE)?
@@ -227,9 +227,9 @@ impl Segmenter {
         };
         self.lossy |= frame.after_loss;
         if changed || self.tracks.video.is_none() {
-            self.tracks.video = seen;
+            self.tracks.video = format;
         }
-        if self.room(frame.data.len()) && !self.video.push(at, frame.key, frame.data) {
+        if self.has_space(frame.data.len()) && !self.video.push(at, frame.key, frame.data) {
             self.lossy = true;
         }
         Ok(segment)
@@ -241,7 +241,7 @@ impl Segmenter {
     }
 
     /// Whether `more` bytes fit. A full segment stays full, since frames after a dropped one would not decode.
-    fn room(&mut self, more: usize) -> bool {
+    fn has_space(&mut self, more: usize) -> bool {
         self.full |= self.video.bytes + self.audio.bytes + more > self.limits.bytes_max;
         self.lossy |= self.full;
         !self.full
@@ -263,9 +263,9 @@ impl Segmenter {
         let start = us(first.at, rate);
         let end = us(last.at + u64::from(last.duration), rate);
         self.number += 1;
-        let changed = self.told.as_ref() != Some(&self.tracks);
+        let changed = self.init_tracks.as_ref() != Some(&self.tracks);
         let init = if changed { Some(mp4::init(&self.tracks)?) } else { None };
-        self.told = Some(self.tracks.clone());
+        self.init_tracks = Some(self.tracks.clone());
         let bytes = mp4::fragment(self.number, &video, &audio)?;
         Ok(Some(Segment {
             number: self.number,

@@ -10,9 +10,9 @@
 use crate::metrics;
 use crate::record::backlog::Backlog;
 use crate::record::manifest::Manifest;
-use crate::record::recorder::Taker;
+use crate::record::recorder::Recorder;
 use crate::record::writer::{Shelf, Writer};
-use crate::stream::{Clock, Live, Stored};
+use crate::stream::{LiveStream, MediaClock, StoredPacket};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -46,35 +46,35 @@ pub struct Recording {
 
 /// A packet queued for the recorder.
 #[derive(Debug)]
-pub(super) struct Taken {
+pub(super) struct TappedPacket {
     pub(super) track: u8,
     pub(super) sequence: u64,
-    pub(super) stored: Arc<Stored>,
+    pub(super) stored: Arc<StoredPacket>,
 }
 
 /// The sending end of the recorder's queue.
 #[derive(Debug)]
-pub(crate) struct Tap(mpsc::Sender<Taken>);
+pub(crate) struct Tap(mpsc::Sender<TappedPacket>);
 
 impl Tap {
     /// Queues a packet, or drops it if the queue is full.
-    pub(crate) fn offer(&self, track: u8, sequence: u64, stored: &Arc<Stored>) {
+    pub(crate) fn offer(&self, track: u8, sequence: u64, stored: &Arc<StoredPacket>) {
         let stored = stored.clone();
-        let taken = Taken {
+        let packet = TappedPacket {
             track,
             sequence,
             stored,
         };
-        if let Err(mpsc::error::TrySendError::Full(_)) = self.0.try_send(taken) {
+        if let Err(mpsc::error::TrySendError::Full(_)) = self.0.try_send(packet) {
             metrics::dropped("record");
         }
     }
 }
 
 /// The stream to record.
-pub(crate) struct Subject<'a> {
+pub(crate) struct RecordingSource<'a> {
     pub(crate) auction: &'a str,
-    pub(crate) live: &'a Arc<Live>,
+    pub(crate) live: &'a Arc<LiveStream>,
     /// Whether the publisher offered video, in which case the recording starts with it.
     pub(crate) video: bool,
     /// Cancelled when the publication ends.
@@ -82,19 +82,19 @@ pub(crate) struct Subject<'a> {
 }
 
 /// Spawns the recorder and writer tasks, unless the stream is already being recorded.
-pub(crate) fn start(how: &Recording, subject: Subject<'_>, clock: Clock, tasks: &TaskTracker) {
-    let (packets, taken) = mpsc::channel(how.packets.max(16));
-    if subject.live.tap.set(Tap(packets)).is_err() {
+pub(crate) fn start(options: &Recording, source: RecordingSource<'_>, clock: MediaClock, tasks: &TaskTracker) {
+    let (packets, queue) = mpsc::channel(options.packets.max(16));
+    if source.live.tap.set(Tap(packets)).is_err() {
         return;
     }
-    let taker = Taker::new(how, &subject, clock);
-    let backlog = Arc::new(Backlog::new(how.segments));
-    let manifest = Manifest::new(how.node, subject.auction, &subject.live.id);
-    let writer = Writer::new(how.shelf.clone(), manifest);
+    let recorder = Recorder::new(options, &source, clock);
+    let backlog = Arc::new(Backlog::new(options.segments));
+    let manifest = Manifest::new(options.node, source.auction, &source.live.id);
+    let writer = Writer::new(options.shelf.clone(), manifest);
     tasks.spawn(writer.run(backlog.clone()));
-    let auction = subject.auction.to_owned();
+    let auction = source.auction.to_owned();
     tasks.spawn(async move {
-        if let Err(error) = taker.run(taken, subject.stop, &backlog).await {
+        if let Err(error) = recorder.run(queue, source.stop, &backlog).await {
             tracing::error!(auction, %error, "a recording ends early");
         }
         backlog.end();

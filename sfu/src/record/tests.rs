@@ -3,8 +3,8 @@
 //! --features ffmpeg record`.
 #![allow(clippy::unwrap_used)]
 
-use super::depacketizer::{Assembler, Frame, Packet};
-use super::h264::{self, Sets};
+use super::depacketizer::{Depacketizer, Frame, Packet};
+use super::h264::{self, ParameterSets};
 use super::manifest::Manifest;
 use super::segment::{Limits, Segment, Segmenter, sha256};
 use bytes::Bytes;
@@ -23,31 +23,31 @@ const LIMITS: Limits = Limits {
     bytes_max: 64 << 20,
 };
 /// RTP ticks per frame at 30 fps.
-const PICTURE: u32 = 3_000;
+const FRAME_TICKS: u32 = 3_000;
 
 /// The first `count` frames of the clip.
 fn clip(count: usize) -> Vec<Bytes> {
     let file = Bytes::from_static(include_bytes!("../../../router/client/assets/clip.ivf"));
     assert_eq!(&file[8..12], b"VP80");
     let mut at = 32;
-    let mut pictures = Vec::new();
-    while at + 12 <= file.len() && pictures.len() < count {
+    let mut inputs = Vec::new();
+    while at + 12 <= file.len() && inputs.len() < count {
         let length = u32::from_le_bytes(file[at..at + 4].try_into().unwrap()) as usize;
-        pictures.push(file.slice(at + 12..at + 12 + length));
+        inputs.push(file.slice(at + 12..at + 12 + length));
         at += 12 + length;
     }
-    pictures
+    inputs
 }
 
-fn packets(pictures: &[Bytes], mut payloader: impl Payloader) -> Vec<Packet> {
+fn packets(inputs: &[Bytes], mut payloader: impl Payloader) -> Vec<Packet> {
     let mut packets = Vec::new();
-    for (number, picture) in pictures.iter().enumerate() {
-        let payloads = payloader.payload(1_100, picture).unwrap();
+    for (number, input) in inputs.iter().enumerate() {
+        let payloads = payloader.payload(1_100, input).unwrap();
         let last = payloads.len().saturating_sub(1);
         for (index, payload) in payloads.into_iter().enumerate() {
             packets.push(Packet {
                 sequence: 65_530 + packets.len() as u64,
-                timestamp: u32::MAX.wrapping_add(PICTURE * number as u32),
+                timestamp: u32::MAX.wrapping_add(FRAME_TICKS * number as u32),
                 marker: index == last,
                 payload,
             });
@@ -60,30 +60,30 @@ fn vp8(count: usize) -> Vec<Packet> {
     packets(&clip(count), Vp8Payloader::default())
 }
 
-fn assemble(codec: Codec, packets: &[Packet]) -> (Vec<Frame>, Assembler) {
-    let mut assembler = Assembler::new(codec, 32);
+fn assemble(codec: Codec, packets: &[Packet]) -> (Vec<Frame>, Depacketizer) {
+    let mut depacketizer = Depacketizer::new(codec, 32);
     let frames = packets
         .iter()
-        .flat_map(|packet| assembler.push(packet.clone()))
+        .flat_map(|packet| depacketizer.push(packet.clone()))
         .collect();
-    (frames, assembler)
+    (frames, depacketizer)
 }
 
 /// Records these video frames together with silent audio.
-fn record(codec: Codec, frames: Vec<Frame>, sets: &Sets) -> Vec<Segment> {
+fn record(codec: Codec, frames: Vec<Frame>, sets: &ParameterSets) -> Vec<Segment> {
     let mut segmenter = Segmenter::new(Some(codec), LIMITS);
     let mut segments = Vec::new();
     let zero = frames.first().map_or(0, |first| first.ticks);
     for (number, frame) in frames.into_iter().enumerate() {
         let at = 5_000_000 + (frame.ticks - zero) * 1_000_000 / 90_000;
         segments.extend(segmenter.video(frame, at, sets).unwrap());
-        let sound = Frame {
+        let audio = Frame {
             ticks: number as u64 * 1_600,
             key: true,
             after_loss: false,
             data: vec![0xf8, 0xff, 0xfe],
         };
-        segments.extend(segmenter.audio(sound, at).unwrap());
+        segments.extend(segmenter.audio(audio, at).unwrap());
     }
     segments.extend(segmenter.finish().unwrap());
     segments
@@ -91,13 +91,13 @@ fn record(codec: Codec, frames: Vec<Frame>, sets: &Sets) -> Vec<Segment> {
 
 #[test]
 fn the_clip_comes_out_as_it_went_in() {
-    let pictures = clip(90);
-    let (frames, assembler) = assemble(Codec::Vp8, &vp8(90));
-    assert_eq!(assembler.lost(), 0);
-    assert_eq!(frames.len(), pictures.len());
-    for (number, (frame, picture)) in frames.iter().zip(&pictures).enumerate() {
-        assert_eq!(frame.data, picture[..], "picture {number}");
-        assert_eq!(frame.ticks - frames[0].ticks, u64::from(PICTURE) * number as u64);
+    let inputs = clip(90);
+    let (frames, depacketizer) = assemble(Codec::Vp8, &vp8(90));
+    assert_eq!(depacketizer.lost(), 0);
+    assert_eq!(frames.len(), inputs.len());
+    for (number, (frame, input)) in frames.iter().zip(&inputs).enumerate() {
+        assert_eq!(frame.data, input[..], "picture {number}");
+        assert_eq!(frame.ticks - frames[0].ticks, u64::from(FRAME_TICKS) * number as u64);
     }
     assert!(frames[0].key);
 }
@@ -147,14 +147,14 @@ fn segments_are_whole_adjoining_and_named_in_the_manifest() {
             ..key.clone()
         })
         .collect();
-    let segments = record(Codec::Vp8, frames, &Sets::default());
+    let segments = record(Codec::Vp8, frames, &ParameterSets::default());
     let video = |segment: &Segment| samples(&segment.bytes)[0];
     assert_eq!(
         segments.iter().map(video).collect::<Vec<_>>(),
         [(1, 40), (1, 40), (1, 40), (1, 10)]
     );
-    let sound: usize = segments.iter().map(|segment| samples(&segment.bytes)[1].1).sum();
-    assert_eq!(sound, 130);
+    let audio: usize = segments.iter().map(|segment| samples(&segment.bytes)[1].1).sum();
+    assert_eq!(audio, 130);
     for pair in segments.windows(2) {
         assert_eq!(pair[0].start_us + pair[0].duration_us, pair[1].start_us);
     }
@@ -176,14 +176,14 @@ fn segments_are_whole_adjoining_and_named_in_the_manifest() {
 
 /// Records two layers with unrelated RTP timestamps. The second starts at frame 30 and overlaps the first by three
 /// frames.
-fn turned(codec: Codec, sets: [&Sets; 2], key: [Vec<u8>; 2]) -> Vec<Segment> {
+fn record_layer_switch(codec: Codec, sets: [&ParameterSets; 2], key: [Vec<u8>; 2]) -> Vec<Segment> {
     let mut segmenter = Segmenter::new(Some(codec), LIMITS);
     let mut segments = Vec::new();
-    for (size, pictures) in [(0, 0..33u64), (1, 30..60)] {
+    for (size, inputs) in [(0, 0..33u64), (1, 30..60)] {
         if size == 1 {
-            segmenter.turn();
+            segmenter.switch_layer();
         }
-        for n in pictures {
+        for n in inputs {
             let frame = Frame {
                 ticks: n * 3_000 + 777_777 * size as u64,
                 key: n % 30 == 0,
@@ -198,9 +198,9 @@ fn turned(codec: Codec, sets: [&Sets; 2], key: [Vec<u8>; 2]) -> Vec<Segment> {
 }
 
 #[track_caller]
-fn check_turned(segments: &[Segment], inits: usize) {
-    let pictures: Vec<_> = segments.iter().map(|segment| samples(&segment.bytes)[0].1).collect();
-    assert_eq!(pictures, [30, 30], "each moment is there once");
+fn check_layer_switch(segments: &[Segment], inits: usize) {
+    let inputs: Vec<_> = segments.iter().map(|segment| samples(&segment.bytes)[0].1).collect();
+    assert_eq!(inputs, [30, 30], "each moment is there once");
     assert_eq!(segments[0].start_us + segments[0].duration_us, segments[1].start_us);
     assert!(segments.iter().all(|segment| !segment.lossy));
     assert_eq!(segments.iter().filter(|segment| segment.init.is_some()).count(), inits);
@@ -211,9 +211,9 @@ fn another_size_of_the_picture_goes_on_where_the_old_one_ends() {
     let key = clip(1)[0].to_vec();
     let mut larger = key.clone();
     larger[6] ^= 0x10;
-    let none = Sets::default();
-    check_turned(&turned(Codec::Vp8, [&none, &none], [key, larger]), 1);
-    let sets = |sps: &[u8]| Sets {
+    let none = ParameterSets::default();
+    check_layer_switch(&record_layer_switch(Codec::Vp8, [&none, &none], [key, larger]), 1);
+    let sets = |sps: &[u8]| ParameterSets {
         sps: sps.to_vec(),
         pps: vec![0x68, 0xce, 0x3c, 0x80],
     };
@@ -221,7 +221,10 @@ fn another_size_of_the_picture_goes_on_where_the_old_one_ends() {
     let small = sets(&[0x67, 0x42, 0xc0, 0x1e, 0xda, 0x02, 0x80, 0xbf, 0xe5, 0x84, 0x00]);
     let large = sets(&[0x67, 0x42, 0xc0, 0x1f, 0xda, 0x02, 0x80, 0xbf, 0xe5, 0x84, 0x00]);
     let slice = vec![0, 0, 0, 2, 0x65, 0x88];
-    check_turned(&turned(Codec::H264, [&small, &large], [slice.clone(), slice]), 2);
+    check_layer_switch(
+        &record_layer_switch(Codec::H264, [&small, &large], [slice.clone(), slice]),
+        2,
+    );
 }
 
 #[test]
@@ -242,7 +245,7 @@ fn too_many_bytes_are_left_out_until_a_keyframe_and_told() {
             after_loss: false,
             data: data.clone(),
         };
-        segmenter.video(frame, n * 33_333, &Sets::default()).unwrap()
+        segmenter.video(frame, n * 33_333, &ParameterSets::default()).unwrap()
     };
     assert!(key.len() < 30_000, "{}", key.len());
     assert_eq!(push(0, true, &key), None);
@@ -257,18 +260,18 @@ proptest! {
     /// Under any loss and reordering, every output frame is an input frame, and the first is a keyframe.
     #[test]
     fn damage_never_comes_out(lost in proptest::collection::vec(any::<bool>(), 400), swaps in proptest::collection::vec((0usize..400, 1usize..12), 0..40)) {
-        let pictures = clip(60);
-        let mut came: Vec<Packet> = vp8(60).into_iter().zip(lost.into_iter().cycle()).enumerate()
+        let inputs = clip(60);
+        let mut received: Vec<Packet> = vp8(60).into_iter().zip(lost.into_iter().cycle()).enumerate()
             .filter(|(n, (_, lost))| !lost || n % 3 != 0).map(|(_, (packet, _))| packet).collect();
         for (at, by) in swaps {
-            if at + by < came.len() {
-                came.swap(at, at + by);
+            if at + by < received.len() {
+                received.swap(at, at + by);
             }
         }
-        let (frames, _) = assemble(Codec::Vp8, &came);
+        let (frames, _) = assemble(Codec::Vp8, &received);
         prop_assert!(frames.first().is_none_or(|first| first.key));
         for frame in &frames {
-            prop_assert!(pictures.iter().any(|picture| *picture == frame.data));
+            prop_assert!(inputs.iter().any(|input| *input == frame.data));
         }
         prop_assert!(frames.windows(2).all(|pair| pair[0].ticks < pair[1].ticks));
     }
@@ -277,15 +280,15 @@ proptest! {
     #[test]
     fn order_is_restored(swaps in proptest::collection::vec((1usize..400, 1usize..12), 0..40)) {
         let packets = vp8(30);
-        let mut came = packets.clone();
-        for block in came[1..].chunks_mut(16) {
+        let mut received = packets.clone();
+        for block in received[1..].chunks_mut(16) {
             for (a, b) in &swaps {
                 let length = block.len();
                 block.swap(a % length, (a + b) % length);
             }
         }
-        let (frames, assembler) = assemble(Codec::Vp8, &came);
-        prop_assert_eq!(assembler.lost(), 0);
+        let (frames, depacketizer) = assemble(Codec::Vp8, &received);
+        prop_assert_eq!(depacketizer.lost(), 0);
         prop_assert_eq!(frames, assemble(Codec::Vp8, &packets).0);
     }
 
@@ -295,8 +298,8 @@ proptest! {
             let packets: Vec<Packet> = payloads.iter().enumerate().map(|(n, (payload, marker))| Packet {
                 sequence: n as u64, timestamp: 7, marker: *marker, payload: payload.clone().into(),
             }).collect();
-            let (frames, assembler) = assemble(codec, &packets);
-            record(codec, frames, assembler.sets());
+            let (frames, depacketizer) = assemble(codec, &packets);
+            record(codec, frames, depacketizer.sets());
         }
         for (payload, _) in &payloads {
             h264::size(payload);
@@ -355,11 +358,11 @@ fn decoded(name: &str, segments: Vec<Segment>, expect: &str) {
 #[cfg(feature = "ffmpeg")]
 #[test]
 fn another_reader_plays_vp8() {
-    let (frames, assembler) = assemble(Codec::Vp8, &vp8(90));
+    let (frames, depacketizer) = assemble(Codec::Vp8, &vp8(90));
     let file = include_bytes!("../../../router/client/assets/clip.ivf");
     let size = |at: usize| u16::from_le_bytes([file[at], file[at + 1]]);
     let expect = format!("vp8,{},{},90", size(12), size(14));
-    decoded("vp8", record(Codec::Vp8, frames, assembler.sets()), &expect);
+    decoded("vp8", record(Codec::Vp8, frames, depacketizer.sets()), &expect);
 }
 
 #[cfg(feature = "ffmpeg")]
@@ -401,9 +404,9 @@ fn another_reader_plays_h264() {
             .collect();
         starts.push(done.stdout.len());
         let file = Bytes::from(done.stdout);
-        let pictures: Vec<Bytes> = starts.windows(2).map(|pair| file.slice(pair[0]..pair[1])).collect();
-        let (frames, assembler) = assemble(Codec::H264, &packets(&pictures, H264Payloader::default()));
+        let inputs: Vec<Bytes> = starts.windows(2).map(|pair| file.slice(pair[0]..pair[1])).collect();
+        let (frames, depacketizer) = assemble(Codec::H264, &packets(&inputs, H264Payloader::default()));
         let expect = format!("h264,{},90", size.replace('x', ","));
-        decoded(profile, record(Codec::H264, frames, assembler.sets()), &expect);
+        decoded(profile, record(Codec::H264, frames, depacketizer.sets()), &expect);
     }
 }

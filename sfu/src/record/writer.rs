@@ -18,11 +18,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Attempts per file.
-const TRIES: u32 = 5;
+const ATTEMPTS: u32 = 5;
 /// Delay before the first retry. It doubles with each further one.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Timeout of one attempt.
-const PUT_MAX: Duration = Duration::from_secs(10);
+const PUT_TIMEOUT: Duration = Duration::from_secs(10);
 /// File name of the manifest.
 pub const MANIFEST: &str = "manifest.json";
 
@@ -63,9 +63,9 @@ impl Writer {
         if self.manifest.segments.is_empty() {
             return;
         }
-        self.inits_are_there().await;
+        self.store_inits().await;
         self.manifest.complete = true;
-        self.tell().await;
+        self.store_manifest().await;
     }
 
     async fn add(&mut self, segment: Segment) {
@@ -76,7 +76,7 @@ impl Writer {
             }
             let outcome = if bytes.is_empty() {
                 Recorded::Dropped
-            } else if self.inits_are_there().await && self.put(&name, bytes.into()).await {
+            } else if self.store_inits().await && self.put(&name, bytes.into()).await {
                 Recorded::Stored
             } else {
                 Recorded::Failed
@@ -86,10 +86,10 @@ impl Writer {
                 self.manifest.missed(&name);
             }
         }
-        self.tell().await;
+        self.store_manifest().await;
     }
 
-    async fn inits_are_there(&mut self) -> bool {
+    async fn store_inits(&mut self) -> bool {
         while let Some((name, bytes)) = self.inits.first().cloned() {
             if !self.put(&name, bytes).await {
                 return false;
@@ -99,7 +99,7 @@ impl Writer {
         true
     }
 
-    async fn tell(&self) {
+    async fn store_manifest(&self) {
         match serde_json::to_vec(&self.manifest) {
             Ok(bytes) => {
                 // A failure is harmless, as the next manifest supersedes this one.
@@ -112,19 +112,19 @@ impl Writer {
     /// Writes a file with retries. Returns false if all attempts failed.
     async fn put(&self, name: &str, bytes: Bytes) -> bool {
         let path = format!("{}/{}/{name}", self.manifest.auction, self.manifest.stream);
-        let mut pause = PAUSE;
-        for tried in 1..=TRIES {
-            let why = match tokio::time::timeout(PUT_MAX, self.shelf.put(&path, bytes.clone())).await {
+        let mut delay = RETRY_DELAY;
+        for attempt in 1..=ATTEMPTS {
+            let reason = match tokio::time::timeout(PUT_TIMEOUT, self.shelf.put(&path, bytes.clone())).await {
                 Ok(Ok(())) => return true,
                 Ok(Err(error)) => error.to_string(),
-                Err(_) => format!("no answer within {} s", PUT_MAX.as_secs()),
+                Err(_) => format!("no answer within {} s", PUT_TIMEOUT.as_secs()),
             };
-            tracing::debug!(path, tried, why, "the store didn't take a recording's file");
-            if tried == TRIES {
-                tracing::warn!(path, why, "a recording's file is given up");
+            tracing::debug!(path, attempt, reason, "the store didn't take a recording's file");
+            if attempt == ATTEMPTS {
+                tracing::warn!(path, reason, "a recording's file is given up");
             } else {
-                tokio::time::sleep(pause).await;
-                pause *= 2;
+                tokio::time::sleep(delay).await;
+                delay *= 2;
             }
         }
         false
@@ -142,16 +142,16 @@ mod tests {
 
     /// An in-memory store. Each `failures` entry fails that many writes to paths that contain its text.
     #[derive(Debug, Default)]
-    struct Folder {
+    struct MemoryStore {
         files: Mutex<BTreeMap<String, Bytes>>,
-        refuses: Mutex<Vec<(&'static str, u32)>>,
+        failures: Mutex<Vec<(&'static str, u32)>>,
     }
 
     #[async_trait]
-    impl Shelf for Folder {
+    impl Shelf for MemoryStore {
         async fn put(&self, path: &str, bytes: Bytes) -> Result<(), ShelfError> {
-            for (word, times) in self.refuses.lock().iter_mut() {
-                if path.contains(*word) && *times > 0 {
+            for (pattern, times) in self.failures.lock().iter_mut() {
+                if path.contains(*pattern) && *times > 0 {
                     *times -= 1;
                     return Err(ShelfError("refused".into()));
                 }
@@ -176,9 +176,9 @@ mod tests {
         }
     }
 
-    async fn check(refuses: &[(&'static str, u32)], holes: &[u32], missing: &[u32]) {
-        let shelf = Arc::new(Folder::default());
-        shelf.refuses.lock().extend_from_slice(refuses);
+    async fn check(failures: &[(&'static str, u32)], holes: &[u32], missing: &[u32]) {
+        let shelf = Arc::new(MemoryStore::default());
+        shelf.failures.lock().extend_from_slice(failures);
         let backlog = Arc::new(Backlog::new(8));
         for number in 1..=3 {
             backlog.push(segment(number, holes.contains(&number)));
@@ -192,7 +192,7 @@ mod tests {
         assert!(manifest.complete && files.contains_key("lamp/s/init-0.mp4"));
         for (number, entry) in (1..).zip(&manifest.segments) {
             let stored = files.get(&format!("lamp/s/{}", entry.name));
-            assert_eq!(entry.missing, missing.contains(&number), "{refuses:?} {}", entry.name);
+            assert_eq!(entry.missing, missing.contains(&number), "{failures:?} {}", entry.name);
             assert_eq!(
                 stored.map(|bytes| sha256(bytes) == entry.sha256),
                 (!entry.missing).then_some(true)
@@ -204,10 +204,10 @@ mod tests {
     async fn what_a_store_refuses_is_tried_again_and_then_told() {
         check(&[], &[], &[]).await;
         check(&[], &[2], &[2]).await;
-        check(&[("000002", TRIES - 1)], &[], &[]).await;
-        check(&[("000002", TRIES)], &[], &[2]).await;
+        check(&[("000002", ATTEMPTS - 1)], &[], &[]).await;
+        check(&[("000002", ATTEMPTS)], &[], &[2]).await;
         // A segment is useless without its initialization segment.
-        check(&[("init-0", TRIES)], &[], &[1]).await;
-        check(&[("manifest", TRIES)], &[], &[]).await;
+        check(&[("init-0", ATTEMPTS)], &[], &[1]).await;
+        check(&[("manifest", ATTEMPTS)], &[], &[]).await;
     }
 }

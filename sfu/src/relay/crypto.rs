@@ -19,53 +19,57 @@ use std::net::SocketAddr;
 /// Size of the anti-replay window.
 const WINDOW: u64 = 1024;
 /// A trunk is active for this long after it last carried media. The parent of an active trunk sends keepalives.
-pub(crate) const USED_MS: u64 = 2_000;
+pub(crate) const ACTIVE_MS: u64 = 2_000;
 /// The child expects keepalives for a shorter time, so that their regular end is not mistaken for a failure.
-const EXPECTED_MS: u64 = 1_500;
-const HERE_MS: u64 = 20;
+const KEEPALIVE_EXPECTED_MS: u64 = 1_500;
+const KEEPALIVE_MS: u64 = 20;
 /// Length of a trunk key in bytes.
-pub(crate) const SECRET: usize = 32;
+pub(crate) const SECRET_LEN: usize = 32;
 
 /// This node's role in a pair.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum End {
+pub(crate) enum Role {
     /// Sends media.
     Parent,
     /// Receives media.
     Child,
 }
 
-impl End {
-    fn other(self) -> End {
-        if self == End::Parent { End::Child } else { End::Parent }
+impl Role {
+    fn other(self) -> Role {
+        if self == Role::Parent {
+            Role::Child
+        } else {
+            Role::Parent
+        }
     }
 }
 
 /// Sliding anti-replay window, as in IPsec (RFC 4303, section 3.4.3).
 #[derive(Default)]
-struct Seen {
+struct ReplayWindow {
     newest: u64,
     words: [u64; (WINDOW / 64) as usize],
 }
 
-impl Seen {
+impl ReplayWindow {
     fn bit(counter: u64) -> (usize, u64) {
         ((counter % WINDOW / 64) as usize, 1 << (counter % 64))
     }
 
     /// Marks a counter as seen and returns whether it was new. Call it only for authenticated counters, which start at
     /// 1.
-    fn take(&mut self, counter: u64) -> bool {
+    fn accept(&mut self, counter: u64) -> bool {
         if counter > self.newest {
             for passed in (self.newest + 1..=counter).take(WINDOW as usize) {
-                let (word, bit) = Seen::bit(passed);
+                let (word, bit) = ReplayWindow::bit(passed);
                 self.words[word] &= !bit;
             }
             self.newest = counter;
         } else if self.newest - counter >= WINDOW {
             return false;
         }
-        let (word, bit) = Seen::bit(counter);
+        let (word, bit) = ReplayWindow::bit(counter);
         let fresh = self.words[word] & bit == 0;
         self.words[word] |= bit;
         fresh
@@ -76,97 +80,97 @@ impl Seen {
 pub(crate) struct Association {
     pub(crate) key: u64,
     pub(crate) node: u64,
-    pub(crate) end: End,
+    pub(crate) role: Role,
     pub(crate) remote: SocketAddr,
     cipher: LessSafeKey,
     counter: u64,
-    seen: Seen,
+    replay: ReplayWindow,
     /// Smoothed round-trip time. 0 until measured.
-    pub(crate) round_trip: u64,
+    pub(crate) rtt_ms: u64,
     /// Whether an authenticated datagram has arrived.
     pub(crate) confirmed: bool,
     /// Time since the last datagram. It is accumulated in capped ticks, so that a stall of this process is not blamed
     /// on the peer.
-    quiet: u64,
+    idle_ms: u64,
     /// Authenticated datagrams received.
-    came: u64,
+    received: u64,
     /// A child uses `fec_policy` to decide when to request FEC. A parent sends FEC until `fec_until`.
-    need: Need,
-    protected_until: u64,
+    fec_policy: Need,
+    fec_until: u64,
     /// When media was last sent or received, and when anything was last sent, in media clock milliseconds.
     media_at: Option<u64>,
     sent_at: u64,
 }
 
-fn nonce(end: End, counter: u64) -> Nonce {
+fn nonce(role: Role, counter: u64) -> Nonce {
     let mut bytes = [0; 12];
-    bytes[0] = u8::from(end == End::Child);
+    bytes[0] = u8::from(role == Role::Child);
     bytes[4..].copy_from_slice(&counter.to_be_bytes());
     Nonce::assume_unique_for_key(bytes)
 }
 
 impl Association {
     /// Returns `None` if the secret has the wrong length.
-    pub(crate) fn new(key: u64, secret: &[u8], node: u64, end: End, remote: SocketAddr) -> Option<Association> {
+    pub(crate) fn new(key: u64, secret: &[u8], node: u64, role: Role, remote: SocketAddr) -> Option<Association> {
         let cipher = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, secret).ok()?);
         Some(Association {
             key,
             node,
-            end,
+            role,
             remote,
             cipher,
             counter: 0,
-            seen: Seen::default(),
-            round_trip: 0,
+            replay: ReplayWindow::default(),
+            rtt_ms: 0,
             confirmed: false,
-            quiet: 0,
-            came: 0,
-            need: Need::default(),
-            protected_until: 0,
+            idle_ms: 0,
+            received: 0,
+            fec_policy: Need::default(),
+            fec_until: 0,
             media_at: None,
             sent_at: 0,
         })
     }
 
-    pub(crate) fn sent(&mut self, frame: &Frame<'_>, now: u64) {
+    pub(crate) fn on_sent(&mut self, frame: &Frame<'_>, now: u64) {
         self.sent_at = now;
         if let Frame::Media { .. } = frame {
             self.media_at = Some(now);
         }
     }
 
-    pub(crate) fn media_came(&mut self, now: u64) {
+    pub(crate) fn on_media_received(&mut self, now: u64) {
         self.media_at = Some(now);
     }
 
     /// Adds `passed` milliseconds to the idle time.
-    pub(crate) fn look(&mut self, passed: u64) {
-        self.quiet = self.quiet.saturating_add(passed);
+    pub(crate) fn advance(&mut self, passed: u64) {
+        self.idle_ms = self.idle_ms.saturating_add(passed);
     }
 
     /// Whether round trip and loss are high enough to request FEC from the parent.
-    pub(crate) fn needs_parity(&mut self) -> bool {
-        self.need.look(self.seen.newest, self.came, self.round_trip)
+    pub(crate) fn needs_fec(&mut self) -> bool {
+        self.fec_policy.look(self.replay.newest, self.received, self.rtt_ms)
     }
 
     /// Handles a child's FEC request, which expires unless it is repeated.
-    pub(crate) fn protect(&mut self, now: u64) {
-        self.protected_until = now + PROTECT_MS;
+    pub(crate) fn enable_fec(&mut self, now: u64) {
+        self.fec_until = now + PROTECT_MS;
     }
 
-    pub(crate) fn is_protected(&self, now: u64) -> bool {
-        now < self.protected_until
+    pub(crate) fn is_fec_enabled(&self, now: u64) -> bool {
+        now < self.fec_until
     }
 
     /// Whether this parent must send a keepalive.
-    pub(crate) fn owes_word(&self, now: u64) -> bool {
-        let is_used = self.media_at.is_some_and(|at| now < at + USED_MS);
-        self.end == End::Parent && is_used && now >= self.sent_at + HERE_MS
+    pub(crate) fn needs_keepalive(&self, now: u64) -> bool {
+        let is_active = self.media_at.is_some_and(|at| now < at + ACTIVE_MS);
+        self.role == Role::Parent && is_active && now >= self.sent_at + KEEPALIVE_MS
     }
 
     /// Whether the parent has sent nothing for `bound` milliseconds although the trunk is active.
     pub(crate) fn is_silent(&self, now: u64, bound: u64) -> bool {
-        self.quiet >= bound && self.media_at.is_some_and(|at| now < at + EXPECTED_MS)
+        self.idle_ms >= bound && self.media_at.is_some_and(|at| now < at + KEEPALIVE_EXPECTED_MS)
     }
 
     /// Encodes and encrypts a frame.
@@ -180,7 +184,7 @@ impl Association {
         let head: [u8; OUTER] = (&*head).try_into().ok()?;
         let tag = self
             .cipher
-            .seal_in_place_separate_tag(nonce(self.end, self.counter), Aad::from(head), body)
+            .seal_in_place_separate_tag(nonce(self.role, self.counter), Aad::from(head), body)
             .ok()?;
         datagram.extend_from_slice(tag.as_ref());
         Some(datagram)
@@ -193,22 +197,22 @@ impl Association {
         let counter = u64::from_be_bytes(head[8..].try_into().ok()?);
         let plain = self
             .cipher
-            .open_in_place(nonce(self.end.other(), counter), Aad::from(head), body)
+            .open_in_place(nonce(self.role.other(), counter), Aad::from(head), body)
             .ok()?;
-        if !self.seen.take(counter) {
+        if !self.replay.accept(counter) {
             return None;
         }
         self.confirmed = true;
-        self.quiet = 0;
-        self.came += 1;
+        self.idle_ms = 0;
+        self.received += 1;
         Some(plain)
     }
 
-    pub(crate) fn measured(&mut self, sample: u64) {
-        self.round_trip = if self.round_trip == 0 {
+    pub(crate) fn add_rtt_sample(&mut self, sample: u64) {
+        self.rtt_ms = if self.rtt_ms == 0 {
             sample.max(1)
         } else {
-            (self.round_trip * 7 + sample).div_ceil(8)
+            (self.rtt_ms * 7 + sample).div_ceil(8)
         };
     }
 }
@@ -226,7 +230,7 @@ pub(crate) struct Associations {
     current: HashMap<(u64, bool), u64>,
     /// By child node: the process instance that its key was issued to, and the secret. Kept until the child confirms
     /// the key.
-    given: HashMap<u64, (u64, Vec<u8>)>,
+    issued: HashMap<u64, (u64, Vec<u8>)>,
 }
 
 impl Associations {
@@ -234,13 +238,13 @@ impl Associations {
         self.by_key.get_mut(&key)
     }
 
-    pub(crate) fn of(&mut self, node: u64, end: End) -> Option<&mut Association> {
-        let key = self.current.get(&(node, end == End::Parent))?;
+    pub(crate) fn of(&mut self, node: u64, role: Role) -> Option<&mut Association> {
+        let key = self.current.get(&(node, role == Role::Parent))?;
         self.by_key.get_mut(key)
     }
 
-    pub(crate) fn get(&self, node: u64, end: End) -> Option<&Association> {
-        let key = self.current.get(&(node, end == End::Parent))?;
+    pub(crate) fn get(&self, node: u64, role: Role) -> Option<&Association> {
+        let key = self.current.get(&(node, role == Role::Parent))?;
         self.by_key.get(key)
     }
 
@@ -251,10 +255,10 @@ impl Associations {
     /// Replaces the pair's association. If the key is already installed, only the address changes and the counters are
     /// kept.
     pub(crate) fn install(&mut self, association: Association) {
-        let pair = (association.node, association.end == End::Parent);
+        let pair = (association.node, association.role == Role::Parent);
         let key = association.key;
-        if let Some(held) = self.by_key.get_mut(&key) {
-            held.remote = association.remote;
+        if let Some(existing) = self.by_key.get_mut(&key) {
+            existing.remote = association.remote;
             return;
         }
         if let Some(old) = self.current.insert(pair, key) {
@@ -264,33 +268,33 @@ impl Associations {
     }
 
     /// Returns the key id for a child process, and the secret unless the child already has the current key (`known`).
-    pub(crate) fn give(
+    pub(crate) fn issue_key(
         &mut self,
         node: u64,
         instance: u64,
         known: u64,
         remote: SocketAddr,
     ) -> Option<(u64, Option<Vec<u8>>)> {
-        if let Some(held) = self.of(node, End::Parent) {
-            held.remote = remote;
-            if held.key == known {
-                let key = held.key;
-                self.given.remove(&node);
+        if let Some(existing) = self.of(node, Role::Parent) {
+            existing.remote = remote;
+            if existing.key == known {
+                let key = existing.key;
+                self.issued.remove(&node);
                 return Some((key, None));
             }
-            let key = held.key;
+            let key = existing.key;
             // Concurrent requests from one process get the same key, as long as it is unused.
-            if !held.confirmed
-                && let Some((made_for, secret)) = self.given.get(&node)
-                && *made_for == instance
+            if !existing.confirmed
+                && let Some((issued_to, secret)) = self.issued.get(&node)
+                && *issued_to == instance
             {
                 return Some((key, Some(secret.clone())));
             }
         }
         let key = rand::random::<u64>() | 1;
-        let secret: Vec<u8> = rand::random::<[u8; SECRET]>().to_vec();
-        self.install(Association::new(key, &secret, node, End::Parent, remote)?);
-        self.given.insert(node, (instance, secret.clone()));
+        let secret: Vec<u8> = rand::random::<[u8; SECRET_LEN]>().to_vec();
+        self.install(Association::new(key, &secret, node, Role::Parent, remote)?);
+        self.issued.insert(node, (instance, secret.clone()));
         Some((key, Some(secret)))
     }
 }
@@ -305,8 +309,8 @@ mod tests {
 
     fn pair() -> (Association, Association) {
         let remote = "127.0.0.1:1".parse().unwrap();
-        let make = |end| Association::new(7, &[1; SECRET], 1, end, remote).unwrap();
-        (make(End::Parent), make(End::Child))
+        let make = |role| Association::new(7, &[1; SECRET_LEN], 1, role, remote).unwrap();
+        (make(Role::Parent), make(Role::Child))
     }
 
     #[test]
@@ -330,13 +334,13 @@ mod tests {
             assert!(child.open(&mut changed).is_none(), "byte {at}");
         }
         for end in 0..sealed.len() {
-            assert!(child.open(&mut sealed[..end].to_vec()).is_none(), "cut to {end}");
+            assert!(child.open(&mut sealed[..end].to_vec()).is_none(), "cut to {role}");
         }
     }
 
     #[test]
     fn counters_may_come_out_of_order_within_the_window_and_never_twice() {
-        let mut seen = Seen::default();
+        let mut replay = ReplayWindow::default();
         for (counter, fresh) in [
             (1, true),
             (5, true),
@@ -350,29 +354,32 @@ mod tests {
             (6, false),
             (9 * WINDOW + 1, true),
         ] {
-            assert_eq!(seen.take(counter), fresh, "{counter}");
+            assert_eq!(replay.accept(counter), fresh, "{counter}");
         }
     }
 
     #[test]
     fn a_parent_is_silent_only_where_media_is_due() {
         let (mut parent, mut child) = pair();
-        let look = |child: &mut Association, at| {
-            child.look(10);
+        let advance = |child: &mut Association, at| {
+            child.advance(10);
             child.is_silent(at, 60)
         };
-        assert!(!(0..20).any(|n| look(&mut child, n * 10)), "nothing ever came");
-        child.media_came(200);
+        assert!(!(0..20).any(|n| advance(&mut child, n * 10)), "nothing ever came");
+        child.on_media_received(200);
         let mut sealed = parent.seal(&Frame::Here).unwrap();
         child.open(&mut sealed).unwrap();
-        let silent: Vec<u64> = (21..200).map(|n| n * 10).filter(|at| look(&mut child, *at)).collect();
+        let silent: Vec<u64> = (21..200)
+            .map(|n| n * 10)
+            .filter(|at| advance(&mut child, *at))
+            .collect();
         assert_eq!((silent.first(), silent.last()), (Some(&260), Some(&1_690)));
     }
 
     #[test]
     fn a_parent_says_that_it_lives_where_it_has_nothing_else_to_say() {
         let (mut parent, _) = pair();
-        assert!(!parent.owes_word(1_000), "no media yet");
+        assert!(!parent.needs_keepalive(1_000), "no media yet");
         let media = Frame::Media {
             epoch: 1,
             stream: 1,
@@ -381,21 +388,21 @@ mod tests {
             stamp: 0,
             rtp: b"",
         };
-        parent.sent(&media, 1_000);
-        assert!(!parent.owes_word(1_019) && parent.owes_word(1_020));
-        parent.sent(&Frame::Here, 1_020);
-        assert!(!parent.owes_word(1_039) && parent.owes_word(2_999) && !parent.owes_word(3_000));
+        parent.on_sent(&media, 1_000);
+        assert!(!parent.needs_keepalive(1_019) && parent.needs_keepalive(1_020));
+        parent.on_sent(&Frame::Here, 1_020);
+        assert!(!parent.needs_keepalive(1_039) && parent.needs_keepalive(2_999) && !parent.needs_keepalive(3_000));
     }
 
     #[test]
     fn a_child_keeps_its_key_a_restarted_child_gets_another() {
         let remote = "127.0.0.1:1".parse().unwrap();
         let mut all = Associations::default();
-        let (first, secret) = all.give(9, 1, 0, remote).unwrap();
-        let (same, again) = all.give(9, 1, 0, remote).unwrap();
+        let (first, secret) = all.issue_key(9, 1, 0, remote).unwrap();
+        let (same, again) = all.issue_key(9, 1, 0, remote).unwrap();
         assert_eq!((first, &secret), (same, &again));
-        assert_eq!(all.give(9, 1, first, remote).unwrap(), (first, None));
-        let (other, _) = all.give(9, 2, 0, remote).unwrap();
+        assert_eq!(all.issue_key(9, 1, first, remote).unwrap(), (first, None));
+        let (other, _) = all.issue_key(9, 2, 0, remote).unwrap();
         assert_ne!(first, other);
         assert!(all.by_key(first).is_none());
     }

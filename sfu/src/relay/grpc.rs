@@ -40,7 +40,7 @@ pub(crate) fn server(media: Media) -> RelayServer {
 pub struct Speaker(pub u64);
 
 /// A node may manage only its own leases, because a lease determines where the key and the packets are sent.
-fn allow<T>(request: &Request<T>, node: u64) -> Result<(), Status> {
+fn authorize<T>(request: &Request<T>, node: u64) -> Result<(), Status> {
     match request.extensions().get::<Speaker>() {
         Some(Speaker(speaker)) if *speaker != node => Err(Status::permission_denied(format!(
             "[not_yours] a lease of node {node}, and node {speaker} asks"
@@ -61,13 +61,13 @@ fn status(error: MediaError) -> Status {
 #[async_trait]
 impl Relay for RelayService {
     async fn subscribe(&self, request: Request<SubscribeRequest>) -> Result<Response<SubscribeReply>, Status> {
-        allow(&request, request.get_ref().node)?;
+        authorize(&request, request.get_ref().node)?;
         let reply = self.media.subscribe(request.into_inner()).await.map_err(status)?;
         Ok(Response::new(reply))
     }
 
     async fn unsubscribe(&self, request: Request<UnsubscribeRequest>) -> Result<Response<UnsubscribeReply>, Status> {
-        allow(&request, request.get_ref().node)?;
+        authorize(&request, request.get_ref().node)?;
         self.media.unsubscribe(request.get_ref());
         Ok(Response::new(UnsubscribeReply {}))
     }
@@ -132,8 +132,8 @@ impl RelayControl for TonicControl {
     async fn subscribe(&self, peer: &Peer, request: SubscribeRequest) -> Result<SubscribeReply, ControlError> {
         let mut request = Request::new(request);
         // The call is a long poll. A response that arrives after the lease has expired is useless.
-        let patience = Duration::from_millis(u64::from(request.get_ref().lease_ms.max(500)));
-        request.set_timeout(patience);
+        let timeout = Duration::from_millis(u64::from(request.get_ref().lease_ms.max(500)));
+        request.set_timeout(timeout);
         let mut client = self.client(peer)?;
         let reply = client.subscribe(request).await.map_err(|s| refused(peer, s))?;
         Ok(reply.into_inner())

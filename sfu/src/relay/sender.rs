@@ -10,10 +10,10 @@
 //! Packets keep the origin's sequence numbers on every node. A child can therefore resume from any node that has the
 //! stream, and can detect duplicates.
 
-use crate::metrics::{self, Way};
-use crate::relay::crypto::End;
-use crate::relay::socket::Carrier;
-use crate::stream::{Live, Stage, Stored, Track};
+use crate::metrics::{self, PeerKind};
+use crate::relay::crypto::Role;
+use crate::relay::socket::RelaySocket;
+use crate::stream::{LiveStream, StoredPacket, StreamHub, Track};
 use forward::sequence::nearest32;
 use forward::trunk::Frame;
 use parking_lot::Mutex;
@@ -21,7 +21,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
 /// Packets per track and tick during catch-up: 3,200 a second, or about 30 Mbit/s.
-const PACE: usize = 16;
+const CATCH_UP_BURST: usize = 16;
 
 /// A child's position in a track's ring.
 struct Cursor {
@@ -31,67 +31,67 @@ struct Cursor {
 }
 
 /// A child that is catching up with a stream.
-struct Runner {
+struct CatchUp {
     node: u64,
     stream: u64,
-    stage: Weak<Stage>,
-    live: Weak<Live>,
+    hub: Weak<StreamHub>,
+    live: Weak<LiveStream>,
     cursors: Vec<Cursor>,
 }
 
 /// The streams that this node can serve, and the catch-ups in progress.
 #[derive(Default)]
-pub(crate) struct Feeding {
-    streams: Mutex<HashMap<u64, (Weak<Stage>, Weak<Live>)>>,
-    runners: Mutex<Vec<Runner>>,
+pub(crate) struct RelaySender {
+    streams: Mutex<HashMap<u64, (Weak<StreamHub>, Weak<LiveStream>)>>,
+    catch_ups: Mutex<Vec<CatchUp>>,
 }
 
-impl Feeding {
+impl RelaySender {
     pub(crate) fn is_busy(&self) -> bool {
-        !self.runners.lock().is_empty()
+        !self.catch_ups.lock().is_empty()
     }
 }
 
-impl Carrier {
+impl RelaySocket {
     /// Makes a live stream available to child relays.
-    pub(crate) fn register(&self, stage: &Arc<Stage>, live: &Arc<Live>) {
-        let mut streams = self.feeding.streams.lock();
+    pub(crate) fn register(&self, hub: &Arc<StreamHub>, live: &Arc<LiveStream>) {
+        let mut streams = self.sender.streams.lock();
         streams.retain(|_, (_, live)| live.strong_count() > 0);
-        streams.insert(live.number, (Arc::downgrade(stage), Arc::downgrade(live)));
+        streams.insert(live.number, (Arc::downgrade(hub), Arc::downgrade(live)));
     }
 
     /// Looks up a stream, provided that `node` holds a lease on it.
-    fn served(&self, node: u64, stream: u64) -> Option<(Arc<Stage>, Arc<Live>)> {
-        let (stage, live) = self.feeding.streams.lock().get(&stream).cloned()?;
-        let (stage, live) = (stage.upgrade()?, live.upgrade()?);
-        let is_leased = stage.demand.lock().is_leased(node);
-        is_leased.then_some((stage, live))
+    fn leased_stream(&self, node: u64, stream: u64) -> Option<(Arc<StreamHub>, Arc<LiveStream>)> {
+        let (hub, live) = self.sender.streams.lock().get(&stream).cloned()?;
+        let (hub, live) = (hub.upgrade()?, live.upgrade()?);
+        let is_leased = hub.demand.lock().is_leased(node);
+        is_leased.then_some((hub, live))
     }
 
     /// Handles a child's `Frame::Want`. `next` holds the next sequence number of each track that the child already has.
-    pub(crate) fn wanted(&self, node: u64, stream: u64, ask: u32, next: &[(u8, u32)]) {
-        let Some((stage, live)) = self.served(node, stream) else {
+    pub(crate) fn on_want(&self, node: u64, stream: u64, request_id: u32, next: &[(u8, u32)]) {
+        let Some((hub, live)) = self.leased_stream(node, stream) else {
             return;
         };
-        if !stage.demand.lock().ask(node, ask) {
+        if !hub.demand.lock().ask(node, request_id) {
             return;
         }
-        let (tracks, wanted) = (live.tracks.load(), stage.wanted_by(node));
+        let (tracks, wanted) = (live.tracks.load(), hub.child_tracks_of(node));
         let cursor = |track: &Arc<Track>| {
             let known = next.iter().find(|(number, _)| *number == track.number);
             let next = known.and_then(|(_, next)| resume(track, *next));
             if let Some(next) = next {
-                self.begin(node, stream, track.number, (next, next.saturating_sub(1), 0));
+                self.send_start(node, stream, track.number, (next, next.saturating_sub(1), 0));
             }
             Cursor {
                 track: track.number,
                 next,
             }
         };
-        let runner = Runner {
+        let catch_up = CatchUp {
             node,
             stream,
-            stage: Arc::downgrade(&stage),
+            hub: Arc::downgrade(&hub),
             live: Arc::downgrade(&live),
             cursors: tracks
                 .iter()
@@ -99,16 +99,16 @@ impl Carrier {
                 .map(cursor)
                 .collect(),
         };
-        let mut runners = self.feeding.runners.lock();
-        runners.retain(|other| (other.node, other.stream) != (node, stream));
-        runners.push(runner);
-        drop(runners);
-        self.run_on();
+        let mut catch_ups = self.sender.catch_ups.lock();
+        catch_ups.retain(|other| (other.node, other.stream) != (node, stream));
+        catch_ups.push(catch_up);
+        drop(catch_ups);
+        self.advance_catch_ups();
     }
 
     /// Tells a child where a track starts: the first and newest sequence numbers, and the first packet's age in
     /// milliseconds.
-    fn begin(&self, node: u64, stream: u64, track: u8, (first, newest, age): (u64, u64, u64)) {
+    fn send_start(&self, node: u64, stream: u64, track: u8, (first, newest, age): (u64, u64, u64)) {
         let frame = Frame::Begin {
             stream,
             track,
@@ -116,29 +116,29 @@ impl Carrier {
             newest: newest as u32,
             age: u32::try_from(age).unwrap_or(u32::MAX),
         };
-        self.send(node, End::Parent, &frame);
+        self.send(node, Role::Parent, &frame);
     }
 
     /// Sends the next burst of every catch-up.
-    pub(crate) fn run_on(&self) {
-        let mut runners = self.feeding.runners.lock();
-        runners.retain_mut(|runner| !self.advance(runner));
+    pub(crate) fn advance_catch_ups(&self) {
+        let mut catch_ups = self.sender.catch_ups.lock();
+        catch_ups.retain_mut(|catch_up| !self.advance(catch_up));
     }
 
     /// Sends one burst. Returns true if the child has caught up, or its stream or lease has ended.
-    fn advance(&self, runner: &mut Runner) -> bool {
-        let (Some(stage), Some(live)) = (runner.stage.upgrade(), runner.live.upgrade()) else {
+    fn advance(&self, catch_up: &mut CatchUp) -> bool {
+        let (Some(hub), Some(live)) = (catch_up.hub.upgrade(), catch_up.live.upgrade()) else {
             return true;
         };
-        if !stage.demand.lock().is_leased(runner.node) {
+        if !hub.demand.lock().is_leased(catch_up.node) {
             return true;
         }
         let mut is_behind = false;
-        for cursor in &mut runner.cursors {
+        for cursor in &mut catch_up.cursors {
             if let Some(track) = live.track(cursor.track) {
-                self.find_beginning(runner.node, (&*stage, &*live), &track, cursor);
+                self.find_start(catch_up.node, (&*hub, &*live), &track, cursor);
                 is_behind |= match cursor.next {
-                    Some(_) => self.send_some(runner.node, &live, &track, cursor, PACE) == PACE,
+                    Some(_) => self.send_cached(catch_up.node, &live, &track, cursor, CATCH_UP_BURST) == CATCH_UP_BURST,
                     // Audio needs no start point, and a simulcast layer may be inactive. Both are simply forwarded live
                     // once they arrive.
                     None => track.codec.is_video() && track.layer.is_empty(),
@@ -148,64 +148,64 @@ impl Carrier {
         if is_behind {
             return false;
         }
-        stage.demand(|demand| demand.feed(runner.node));
+        hub.demand(|demand| demand.feed(catch_up.node));
         // Send the packets that arrived before live forwarding took effect.
-        for cursor in &mut runner.cursors {
+        for cursor in &mut catch_up.cursors {
             if let Some(track) = live.track(cursor.track) {
-                self.send_some(runner.node, &live, &track, cursor, usize::MAX);
+                self.send_cached(catch_up.node, &live, &track, cursor, usize::MAX);
             }
         }
         true
     }
 
-    fn find_beginning(&self, node: u64, (stage, live): (&Stage, &Live), track: &Track, cursor: &mut Cursor) {
+    fn find_start(&self, node: u64, (hub, live): (&StreamHub, &LiveStream), track: &Track, cursor: &mut Cursor) {
         if cursor.next.is_some() {
             return;
         }
-        let Some(beginning) = track.beginning(self.clock.ms(), stage.replay_age_ms) else {
+        let Some(start) = track.start_point(self.clock.ms(), hub.replay_age_ms) else {
             return;
         };
-        let (first, newest) = (beginning.first, beginning.newest);
+        let (first, newest) = (start.first, start.newest);
         cursor.next = Some(first);
-        self.begin(node, live.number, track.number, (first, newest, beginning.age));
+        self.send_start(node, live.number, track.number, (first, newest, start.age));
         if first > newest {
             // No recent GOP is cached.
-            stage.ask_keyframe(live, track);
+            hub.request_keyframe(live, track);
         }
     }
 
     /// Sends a child up to `limit` cached packets and returns the count.
-    fn send_some(&self, node: u64, live: &Live, track: &Track, cursor: &mut Cursor, most: usize) -> usize {
+    fn send_cached(&self, node: u64, live: &LiveStream, track: &Track, cursor: &mut Cursor, limit: usize) -> usize {
         let Some(next) = cursor.next else { return 0 };
-        let mut packets: Vec<(u64, Arc<Stored>)> = Vec::new();
+        let mut packets: Vec<(u64, Arc<StoredPacket>)> = Vec::new();
         track.read(|state| {
             let Some(newest) = state.ring.newest() else { return };
-            let held = (next.max(state.ring.oldest())..=newest)
+            let cached = (next.max(state.ring.oldest())..=newest)
                 .filter_map(|number| state.ring.get(number).map(|stored| (number, stored.clone())));
-            packets.extend(held.take(most));
+            packets.extend(cached.take(limit));
         });
         if let Some((last, _)) = packets.last() {
             cursor.next = Some(last + 1);
         }
         for (number, stored) in &packets {
-            self.send(node, End::Parent, &self.frame(live, track.number, *number, stored));
+            self.send(node, Role::Parent, &self.frame(live, track.number, *number, stored));
         }
-        metrics::packets_out(Way::Trunk, packets.len() as u64);
+        metrics::packets_out(PeerKind::Trunk, packets.len() as u64);
         packets.len()
     }
 
     /// Handles a child's keyframe request.
-    pub(crate) fn keyframe_wanted(&self, node: u64, stream: u64, track: u8) {
-        if let Some((stage, live)) = self.served(node, stream)
+    pub(crate) fn on_keyframe_request(&self, node: u64, stream: u64, track: u8) {
+        if let Some((hub, live)) = self.leased_stream(node, stream)
             && let Some(track) = live.track(track)
         {
-            stage.ask_keyframe(&live, &track);
+            hub.request_keyframe(&live, &track);
         }
     }
 
     /// Handles a child's NACK.
-    pub(crate) fn retransmit(&self, node: u64, stream: u64, track: u8, sequences: &[u32]) {
-        let Some((_, live)) = self.served(node, stream) else {
+    pub(crate) fn on_nack(&self, node: u64, stream: u64, track: u8, sequences: &[u32]) {
+        let Some((_, live)) = self.leased_stream(node, stream) else {
             return;
         };
         let Some(track) = live.track(track) else { return };
@@ -216,11 +216,11 @@ impl Carrier {
                 state.ring.get(number).map(|stored| (number, stored.clone()))
             });
             if let Some((number, stored)) = found {
-                self.send(node, End::Parent, &self.frame(&live, track.number, number, &stored));
+                self.send(node, Role::Parent, &self.frame(&live, track.number, number, &stored));
                 sent += 1;
             }
         }
-        metrics::retransmitted(Way::Trunk, sent);
+        metrics::retransmitted(PeerKind::Trunk, sent);
     }
 }
 

@@ -16,8 +16,8 @@
 
 use crate::config::{Options, Peer};
 use crate::relay::grpc::RelayControl;
-use crate::relay::socket::{Carrier, TrunkSource};
-use crate::stream::{Live, News, Stage, Track};
+use crate::relay::socket::{RelaySocket, TrunkSource};
+use crate::stream::{HubStatus, LiveStream, StreamHub, Track};
 use arc_swap::ArcSwap;
 use forward::Codec;
 use forward::doubt::Doubts;
@@ -37,21 +37,23 @@ const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// State shared by all upstream tasks of a node.
-pub(crate) struct Pulling {
+pub(crate) struct UpstreamContext {
     pub(crate) options: Arc<Options>,
-    pub(crate) carrier: Arc<Carrier>,
+    pub(crate) relay: Arc<RelaySocket>,
     pub(crate) control: Arc<dyn RelayControl>,
     pub(crate) peers: watch::Receiver<Vec<Peer>>,
     pub(crate) trunk: SocketAddr,
     /// Random id of this process, by which parents detect a restart.
     pub(crate) instance: u64,
     /// Serializes the first contact with each parent, so that two hubs do not obtain different keys.
-    pub(crate) contacts: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<()>>>>,
+    pub(crate) first_contacts: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<()>>>>,
 }
 
 /// The origin node, if this node should currently be relaying the stream.
-fn wanted_from(news: &News, me: u64) -> Option<u64> {
-    news.origin.filter(|origin| news.wanted && !news.local && *origin != me)
+fn origin_to_relay(status: &HubStatus, me: u64) -> Option<u64> {
+    status
+        .origin
+        .filter(|origin| status.wanted && !status.local && *origin != me)
 }
 
 /// Candidate parents, best first.
@@ -74,72 +76,77 @@ fn candidates(auction: &str, me: u64, region: &str, origin: u64, peers: &[Peer])
 }
 
 /// Runs until the hub is stopped, then releases its leases.
-pub(crate) async fn run(pulling: Arc<Pulling>, stage: Arc<Stage>) {
-    let mut puller = Puller {
-        pulling,
-        stage,
+pub(crate) async fn run(context: Arc<UpstreamContext>, hub: Arc<StreamHub>) {
+    let mut upstream = Upstream {
+        context,
+        hub,
         leases: Mutex::default(),
-        feeder: None,
-        wished: None,
-        said: None,
-        hungry: None,
-        doubts: Doubts::default(),
+        parent: None,
+        preferred: None,
+        reported: None,
+        starved_since: None,
+        backoff: Doubts::default(),
         failures: 0,
     };
-    let stop = puller.stage.stop.clone();
+    let stop = upstream.hub.stop.clone();
     tokio::select! {
         () = stop.cancelled() => {}
-        () = puller.work() => {}
+        () = upstream.run_loop() => {}
     }
-    puller.give_back().await;
+    upstream.release_all().await;
 }
 
 /// Id and track count of the stream that a parent reported, if it has one.
-type Said = Option<(String, u32)>;
+type ReportedStream = Option<(String, u32)>;
 
-struct Puller {
-    pulling: Arc<Pulling>,
-    stage: Arc<Stage>,
+struct Upstream {
+    context: Arc<UpstreamContext>,
+    hub: Arc<StreamHub>,
     /// Nodes at which this hub may hold a lease.
     leases: Mutex<HashMap<u64, Peer>>,
     /// The value of `StreamHub::parent` in the previous iteration.
-    feeder: Option<u64>,
+    parent: Option<u64>,
     /// The best candidate.
-    wished: Option<u64>,
+    preferred: Option<u64>,
     /// The preferred parent's last response. `None` until it has responded.
-    said: Option<(u64, Said)>,
+    reported: Option<(u64, ReportedStream)>,
     /// Since when the preferred parent has been responding without sending packets, in media clock milliseconds.
-    hungry: Option<u64>,
-    doubts: Doubts,
+    starved_since: Option<u64>,
+    backoff: Doubts,
     /// Consecutive failed attempts.
     failures: usize,
 }
 
-impl Puller {
-    async fn work(&mut self) {
-        let mut news = self.stage.news.subscribe();
-        let mut peers = self.pulling.peers.clone();
-        let mut feeders = self.stage.feeder.subscribe();
-        let me = self.pulling.options.node;
+impl Upstream {
+    async fn run_loop(&mut self) {
+        let mut status = self.hub.status.subscribe();
+        let mut peers = self.context.peers.clone();
+        let mut parent_changes = self.hub.parent.subscribe();
+        let me = self.context.options.node;
         loop {
             let (origin, tracks) = {
-                let news = news.borrow_and_update();
-                (wanted_from(&news, me), news.tracks)
+                let status = status.borrow_and_update();
+                (origin_to_relay(&status, me), status.tracks)
             };
             let Some(origin) = origin else {
-                self.give_back().await;
-                if news.wait_for(|news| wanted_from(news, me).is_some()).await.is_err() {
+                self.release_all().await;
+                if status
+                    .wait_for(|status| origin_to_relay(status, me).is_some())
+                    .await
+                    .is_err()
+                {
                     return;
                 }
                 continue;
             };
-            let fed_by = *feeders.borrow_and_update();
-            self.follow(fed_by).await;
+            let current = *parent_changes.borrow_and_update();
+            self.on_parent_changed(current).await;
             let order = self.order(origin, &peers.borrow_and_update());
             // Any change that affects the choice of parent or tracks interrupts the long poll.
-            let mut watched = news.clone();
+            let mut watched = status.clone();
             let elsewhere = async {
-                let differs = |news: &News| wanted_from(news, me) != Some(origin) || news.tracks != tracks;
+                let differs =
+                    |status: &HubStatus| origin_to_relay(status, me) != Some(origin) || status.tracks != tracks;
                 let _ = watched.wait_for(differs).await;
             };
             let others = async {
@@ -151,7 +158,7 @@ impl Puller {
                 tokio::select! {
                     () = elsewhere => {}
                     () = others => {}
-                    _ = feeders.changed() => {}
+                    _ = parent_changes.changed() => {}
                 }
             };
             let Some(first) = order.first() else {
@@ -159,43 +166,43 @@ impl Puller {
                 continue;
             };
             // Keep the current parent's lease until the preferred one delivers.
-            let is_kept = |peer: &&Peer| fed_by.is_none_or(|node| node == first.node || node == peer.node);
+            let is_kept = |peer: &&Peer| current.is_none_or(|node| node == first.node || node == peer.node);
             let second = order[1..].iter().find(is_kept);
-            if self.wished.replace(first.node) != Some(first.node) {
-                self.hungry = None;
+            if self.preferred.replace(first.node) != Some(first.node) {
+                self.starved_since = None;
             }
-            let answer = tokio::select! {
+            let response = tokio::select! {
                 () = changed => continue,
-                answer = self.ask(first, second, origin) => answer,
+                response = self.subscribe_round(first, second, origin) => response,
             };
-            self.judge(first, answer, order.len()).await;
+            self.handle_response(first, response, order.len()).await;
         }
     }
 
     /// The peers to try, in order.
     fn order(&self, origin: u64, peers: &[Peer]) -> Vec<Peer> {
-        let options = &self.pulling.options;
-        let mut nodes = candidates(&self.stage.auction, options.node, &options.region, origin, peers);
-        self.doubts.order(&mut nodes, self.pulling.carrier.clock.ms());
+        let options = &self.context.options;
+        let mut nodes = candidates(&self.hub.auction, options.node, &options.region, origin, peers);
+        self.backoff.order(&mut nodes, self.context.relay.clock.ms());
         let peer = |node| peers.iter().find(|peer| peer.node == node).cloned();
         nodes.into_iter().filter_map(peer).collect()
     }
 
     /// After the parent has changed or gone silent, penalizes the old one if it failed and releases its lease if it was
     /// replaced.
-    async fn follow(&mut self, feeder: Option<u64>) {
-        let before = std::mem::replace(&mut self.feeder, feeder);
-        let Some(before) = before.filter(|_| before != feeder) else {
+    async fn on_parent_changed(&mut self, parent: Option<u64>) {
+        let before = std::mem::replace(&mut self.parent, parent);
+        let Some(before) = before.filter(|_| before != parent) else {
             return;
         };
-        let is_by_choice = feeder.is_some() && feeder == self.wished;
-        if !is_by_choice {
-            self.doubts.failed(before, self.pulling.carrier.clock.ms());
+        let planned = parent.is_some() && parent == self.preferred;
+        if !planned {
+            self.backoff.failed(before, self.context.relay.clock.ms());
         }
-        if feeder.is_some() {
-            tracing::info!(auction = %self.stage.auction, before, parent = feeder, is_by_choice, "a relay has another parent");
+        if parent.is_some() {
+            tracing::info!(auction = %self.hub.auction, before, parent = parent, planned, "a relay has another parent");
             let release = self.release(before);
-            if is_by_choice {
+            if planned {
                 release.await;
             } else {
                 // The old parent is probably down, so do not wait for its response.
@@ -206,32 +213,32 @@ impl Puller {
 
     /// One round of subscriptions: to `first` as the parent and to `second` as the standby. Returns the parent's
     /// response.
-    async fn ask(&self, first: &Peer, second: Option<&Peer>, origin: u64) -> Option<SubscribeReply> {
+    async fn subscribe_round(&self, first: &Peer, second: Option<&Peer>, origin: u64) -> Option<SubscribeReply> {
         let parent = self.subscribe(first, origin, true);
-        let spare = async {
+        let standby = async {
             match second {
-                Some(peer) => self.keep_ready(peer, origin).await,
-                None => self.stand_by(None),
+                Some(peer) => self.renew_standby(peer, origin).await,
+                None => self.set_standby(None),
             }
         };
-        tokio::pin!(parent, spare);
+        tokio::pin!(parent, standby);
         let mut is_ready = false;
         loop {
             tokio::select! {
-                answer = &mut parent => return answer,
-                () = &mut spare, if !is_ready => is_ready = true,
+                response = &mut parent => return response,
+                () = &mut standby, if !is_ready => is_ready = true,
             }
         }
     }
 
     /// Keeps a lease on the standby, so that it has the stream ready.
-    async fn keep_ready(&self, peer: &Peer, origin: u64) {
+    async fn renew_standby(&self, peer: &Peer, origin: u64) {
         let Some(reply) = self.subscribe(peer, origin, false).await else {
             return;
         };
-        let live = self.stage.live.load_full();
-        let asked = live.as_ref().and_then(|live| self.pulling.carrier.source(live.number));
-        if [*self.stage.feeder.borrow(), asked].contains(&Some(peer.node)) {
+        let live = self.hub.live.load_full();
+        let source = live.as_ref().and_then(|live| self.context.relay.source(live.number));
+        if [*self.hub.parent.borrow(), source].contains(&Some(peer.node)) {
             return;
         }
         if reply.feeding {
@@ -242,78 +249,81 @@ impl Puller {
         let has_it = reply
             .stream
             .is_some_and(|stream| live.is_some_and(|live| live.number == stream.number));
-        self.stand_by(Some(peer.node).filter(|_| has_it));
+        self.set_standby(Some(peer.node).filter(|_| has_it));
     }
 
-    fn stand_by(&self, spare: Option<u64>) {
-        if let Some(live) = self.stage.live.load_full() {
-            self.pulling.carrier.stand_by(live.number, spare);
+    fn set_standby(&self, standby: Option<u64>) {
+        if let Some(live) = self.hub.live.load_full() {
+            self.context.relay.set_standby(live.number, standby);
         }
     }
 
     /// Acquires or renews a lease and installs its key. Returns `None` on failure.
     async fn subscribe(&self, peer: &Peer, origin: u64, is_parent: bool) -> Option<SubscribeReply> {
         self.leases.lock().insert(peer.node, peer.clone());
-        let carrier = &self.pulling.carrier;
+        let relay = &self.context.relay;
         let contact = {
-            let mut contacts = self.pulling.contacts.lock();
-            contacts.entry(peer.node).or_default().clone()
+            let mut first_contacts = self.context.first_contacts.lock();
+            first_contacts.entry(peer.node).or_default().clone()
         };
         // The first contact holds this lock, so it does not long-poll.
-        let guard = if carrier.known_key(peer.node) == 0 {
+        let guard = if relay.known_key(peer.node) == 0 {
             Some(contact.lock().await)
         } else {
             None
         };
-        let known_key = carrier.known_key(peer.node);
-        let lease = self.pulling.options.lease.as_millis() as u32;
-        let said = self.said.as_ref().filter(|(node, _)| is_parent && *node == peer.node);
-        let is_first = known_key == 0 || said.is_none();
-        let (known_stream, known_tracks) = said.and_then(|(_, said)| said.clone()).unwrap_or_default();
+        let known_key = relay.known_key(peer.node);
+        let lease = self.context.options.lease.as_millis() as u32;
+        let reported = self
+            .reported
+            .as_ref()
+            .filter(|(node, _)| is_parent && *node == peer.node);
+        let is_first = known_key == 0 || reported.is_none();
+        let (known_stream, known_tracks) = reported.and_then(|(_, reported)| reported.clone()).unwrap_or_default();
         let request = SubscribeRequest {
-            auction: self.stage.auction.clone(),
-            node: self.pulling.options.node,
-            trunk: self.pulling.trunk.to_string(),
+            auction: self.hub.auction.clone(),
+            node: self.context.options.node,
+            trunk: self.context.trunk.to_string(),
             lease_ms: lease,
             wait_ms: if is_first { 0 } else { lease / 2 },
             known_stream,
             known_key,
             origin,
             depth: if is_parent {
-                self.stage.demand.lock().depth() + 1
+                self.hub.demand.lock().depth() + 1
             } else {
                 0
             },
             known_tracks,
-            instance: self.pulling.instance,
-            tracks: self.stage.news.borrow().tracks.bits(),
+            instance: self.context.instance,
+            tracks: self.hub.status.borrow().tracks.bits(),
         };
-        let reply = self.pulling.control.subscribe(peer, request).await;
+        let reply = self.context.control.subscribe(peer, request).await;
         let reply = reply.inspect_err(|error| {
-            tracing::debug!(auction = %self.stage.auction, peer = peer.node, %error, "a parent doesn't serve us");
+            tracing::debug!(auction = %self.hub.auction, peer = peer.node, %error, "a parent doesn't serve us");
         });
         let reply = reply.ok()?;
         let remote = reply.trunk.parse().unwrap_or(peer.trunk);
         let is_keyed = match &reply.key {
-            Some(key) => carrier.install(peer.node, key.id, &key.secret, remote),
-            None => carrier.known_key(peer.node) != 0,
+            Some(key) => relay.install(peer.node, key.id, &key.secret, remote),
+            None => relay.known_key(peer.node) != 0,
         };
         drop(guard);
         is_keyed.then_some(reply)
     }
 
     /// Applies the preferred parent's response, or penalizes that parent so that the next candidate is tried.
-    async fn judge(&mut self, peer: &Peer, answer: Option<SubscribeReply>, choices: usize) {
-        let said = answer.as_ref().map(|reply| {
+    async fn handle_response(&mut self, peer: &Peer, response: Option<SubscribeReply>, choices: usize) {
+        let reported = response.as_ref().map(|reply| {
             let stream = reply.stream.as_ref();
             (peer.node, stream.map(|s| (s.id.clone(), s.tracks.len() as u32)))
         });
-        if answer.is_some_and(|reply| self.adopt(peer, reply)) && !self.starves(peer) {
-            (self.said, self.failures) = (said, 0);
+        if response.is_some_and(|reply| self.adopt(peer, reply)) && !self.is_starved(peer) {
+            (self.reported, self.failures) = (reported, 0);
             return;
         }
-        self.said = None;
-        self.doubts.failed(peer.node, self.pulling.carrier.clock.ms());
+        self.reported = None;
+        self.backoff.failed(peer.node, self.context.relay.clock.ms());
         self.failures += 1;
         let round = self.failures / choices;
         if self.failures.is_multiple_of(choices) {
@@ -325,113 +335,115 @@ impl Puller {
 
     /// Whether the parent has responded over gRPC for a while without its packets arriving, which suggests that UDP is
     /// blocked.
-    fn starves(&mut self, peer: &Peer) -> bool {
-        let is_fed = *self.stage.feeder.borrow() == Some(peer.node) || self.stage.live.load().is_none();
-        if is_fed {
-            self.hungry = None;
+    fn is_starved(&mut self, peer: &Peer) -> bool {
+        let is_receiving = *self.hub.parent.borrow() == Some(peer.node) || self.hub.live.load().is_none();
+        if is_receiving {
+            self.starved_since = None;
             return false;
         }
-        let now = self.pulling.carrier.clock.ms();
-        let since = *self.hungry.get_or_insert(now);
-        let patience = self.pulling.options.lease.as_millis() as u64 / 4;
-        let starves = now >= since + patience;
-        if starves {
-            tracing::warn!(auction = %self.stage.auction, peer = peer.node, "a parent answers, and none of its packets come");
+        let now = self.context.relay.clock.ms();
+        let since = *self.starved_since.get_or_insert(now);
+        let timeout = self.context.options.lease.as_millis() as u64 / 4;
+        let is_starved = now >= since + timeout;
+        if is_starved {
+            tracing::warn!(auction = %self.hub.auction, peer = peer.node, "a parent answers, and none of its packets come");
         }
-        starves
+        is_starved
     }
 
     /// Updates the hub to match the parent's stream. Returns false if that stream is fenced off as stale.
     fn adopt(&self, peer: &Peer, reply: SubscribeReply) -> bool {
-        let held = self.stage.live.load_full();
-        if held.as_ref().is_some_and(|live| live.origin) {
+        let existing = self.hub.live.load_full();
+        if existing.as_ref().is_some_and(|live| live.origin) {
             return true;
         }
         let Some(stream) = reply.stream else {
             // A candidate that does not have the stream yet must not end it while another parent is sending it.
-            let has_say = self.stage.feeder.borrow().is_none_or(|feeder| feeder == peer.node);
-            if held.is_some() && has_say {
-                self.stage.set_live(None);
+            let is_authoritative = self.hub.parent.borrow().is_none_or(|parent| parent == peer.node);
+            if existing.is_some() && is_authoritative {
+                self.hub.set_live(None);
             }
             return true;
         };
-        if self.stage.fence.lock().is_over(&stream.id) {
-            tracing::info!(auction = %self.stage.auction, peer = peer.node, stream = stream.id, "a parent has a stream that is over");
+        if self.hub.fence.lock().has_ended(&stream.id) {
+            tracing::info!(auction = %self.hub.auction, peer = peer.node, stream = stream.id, "a parent has a stream that is over");
             return false;
         }
-        let same = held.filter(|live| live.id == stream.id && live.number == stream.number);
+        let same = existing.filter(|live| live.id == stream.id && live.number == stream.number);
         let is_fresh = same.is_none();
         if is_fresh {
-            let (auction, epoch) = (&self.stage.auction, stream.epoch);
+            let (auction, epoch) = (&self.hub.auction, stream.epoch);
             tracing::info!(%auction, stream = stream.id, epoch, parent = peer.node, "relaying a new stream");
         }
         let live = same.unwrap_or_else(|| Arc::new(self.make_live(&stream)));
         let before = live.tracks.load().len();
         self.add_tracks(&live, &stream);
         let has_more = is_fresh || live.tracks.load().len() > before;
-        let from = (&self.stage, &live);
-        self.pulling.carrier.expect(from, peer.node, reply.feeding, has_more);
+        let from = (&self.hub, &live);
+        self.context
+            .relay
+            .request_stream(from, peer.node, reply.feeding, has_more);
         if has_more {
-            self.pulling.carrier.register(&self.stage, &live);
-            self.stage.set_live(Some(live));
+            self.context.relay.register(&self.hub, &live);
+            self.hub.set_live(Some(live));
         }
         true
     }
 
-    fn make_live(&self, stream: &Stream) -> Live {
-        Live {
+    fn make_live(&self, stream: &Stream) -> LiveStream {
+        LiveStream {
             id: stream.id.clone(),
             number: stream.number,
             epoch: stream.epoch,
             origin: false,
             tracks: ArcSwap::default(),
             source: Box::new(TrunkSource {
-                carrier: Arc::downgrade(&self.pulling.carrier),
+                relay: Arc::downgrade(&self.context.relay),
                 stream: stream.number,
             }),
             tap: OnceLock::new(),
         }
     }
 
-    fn add_tracks(&self, live: &Live, stream: &Stream) {
+    fn add_tracks(&self, live: &LiveStream, stream: &Stream) {
         for track in stream.tracks.iter().take(usize::from(TRACKS_MAX)) {
             let (Ok(number), Some(codec)) = (u8::try_from(track.track), Codec::by_name(&track.codec)) else {
                 continue;
             };
             if live.track(number).is_none() {
-                let options = &self.pulling.options;
+                let options = &self.context.options;
                 let gap = options.keyframe_gap.as_millis() as u64;
                 let new = Track::new(number, codec, track.fmtp.clone(), options.ring_packets, gap);
-                live.add(Arc::new(new.of_layer(&track.layer)));
+                live.add(Arc::new(new.with_layer(&track.layer)));
             }
-            if let Some(held) = live.track(number) {
-                held.is_told(track.bits_per_s, u16::try_from(track.height).unwrap_or(0));
+            if let Some(existing) = live.track(number) {
+                existing.set_parent_stats(track.bits_per_s, u16::try_from(track.height).unwrap_or(0));
             }
         }
     }
 
     /// Releases all leases and clears the relayed stream, when it is no longer wanted or is now published locally.
-    async fn give_back(&mut self) {
+    async fn release_all(&mut self) {
         let nodes: Vec<u64> = self.leases.lock().keys().copied().collect();
         join_all(nodes.into_iter().map(|node| self.release(node))).await;
-        let is_relayed = self.stage.live.load().as_ref().is_some_and(|live| !live.origin);
+        let is_relayed = self.hub.live.load().as_ref().is_some_and(|live| !live.origin);
         if is_relayed {
-            self.stage.set_live(None);
+            self.hub.set_live(None);
         }
-        self.stage.feeder.send_replace(None);
-        (self.feeder, self.wished, self.said, self.hungry) = (None, None, None, None);
+        self.hub.parent.send_replace(None);
+        (self.parent, self.preferred, self.reported, self.starved_since) = (None, None, None, None);
         self.failures = 0;
     }
 
     /// Releases the lease at `node`.
     fn release(&self, node: u64) -> impl Future<Output = ()> + Send + use<> {
         let peer = self.leases.lock().remove(&node);
-        let (pulling, auction) = (self.pulling.clone(), self.stage.auction.clone());
+        let (context, auction) = (self.context.clone(), self.hub.auction.clone());
         async move {
             let Some(peer) = peer else { return };
-            let node = pulling.options.node;
+            let node = context.options.node;
             // If the call fails, the lease expires.
-            let _ = pulling
+            let _ = context
                 .control
                 .unsubscribe(&peer, UnsubscribeRequest { auction, node })
                 .await;
@@ -447,7 +459,7 @@ mod tests {
 
     #[test]
     fn a_stream_is_fetched_only_while_wanted_and_not_taken_in_here() {
-        let news = |origin, local, wanted| News {
+        let status = |origin, local, wanted| HubStatus {
             live: None,
             origin,
             local,
@@ -455,14 +467,14 @@ mod tests {
             tracks: Tracks::ALL,
         };
         let table = [
-            (news(Some(1), false, true), Some(1)),
-            (news(Some(2), false, true), None),
-            (news(Some(1), true, true), None),
-            (news(Some(1), false, false), None),
-            (news(None, false, true), None),
+            (status(Some(1), false, true), Some(1)),
+            (status(Some(2), false, true), None),
+            (status(Some(1), true, true), None),
+            (status(Some(1), false, false), None),
+            (status(None, false, true), None),
         ];
-        for (news, expect) in table {
-            assert_eq!(wanted_from(&news, 2), expect, "{news:?}");
+        for (status, expect) in table {
+            assert_eq!(origin_to_relay(&status, 2), expect, "{status:?}");
         }
     }
 

@@ -13,7 +13,7 @@ const PASSIVE: u32 = 4;
 
 /// The advertised addresses, most preferred first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Doors {
+pub(crate) struct Candidates {
     pub(crate) udp: Vec<SocketAddr>,
     pub(crate) tcp: Vec<SocketAddr>,
 }
@@ -23,7 +23,7 @@ fn priority(kind: u32, local: u32) -> u32 {
     (kind << 24) + (local << 8) + 255
 }
 
-impl Doors {
+impl Candidates {
     /// The default candidate, for the `m=` and `c=` lines.
     pub(crate) fn default_address(&self) -> SocketAddr {
         let discard = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 9);
@@ -34,17 +34,17 @@ impl Doors {
     pub(crate) fn lines(&self) -> String {
         let mut out = String::new();
         let mut foundation = 0;
-        for (address, place) in self.udp.iter().zip(0..) {
+        for (address, index) in self.udp.iter().zip(0..) {
             foundation += 1;
-            let (ip, port, priority) = (address.ip(), address.port(), priority(HOST, 65_535 - place));
+            let (ip, port, priority) = (address.ip(), address.port(), priority(HOST, 65_535 - index));
             let _ = write!(
                 out,
                 "a=candidate:{foundation} 1 udp {priority} {ip} {port} typ host\r\n"
             );
         }
-        for (address, place) in self.tcp.iter().zip(0..) {
+        for (address, index) in self.tcp.iter().zip(0..) {
             foundation += 1;
-            let local = PASSIVE * 8_192 + 8_191 - place;
+            let local = PASSIVE * 8_192 + 8_191 - index;
             let (ip, port, priority) = (address.ip(), address.port(), priority(HOST_TCP, local));
             let _ = write!(
                 out,
@@ -60,9 +60,9 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    fn doors(udp: &[&str], tcp: &[&str]) -> Doors {
+    fn candidates(udp: &[&str], tcp: &[&str]) -> Candidates {
         let read = |list: &[&str]| list.iter().map(|a| a.parse().unwrap()).collect();
-        Doors {
+        Candidates {
             udp: read(udp),
             tcp: read(tcp),
         }
@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn candidates_come_in_the_order_of_their_priority() {
-        let all = doors(
+        let all = candidates(
             &["192.0.2.1:5000", "[2001:db8::1]:5000"],
             &["192.0.2.1:443", "[2001:db8::1]:443"],
         );
@@ -85,12 +85,15 @@ mod tests {
             ]
         );
         assert_eq!(all.default_address().to_string(), "192.0.2.1:5000");
-        assert_eq!(doors(&[], &["[::1]:443"]).default_address().to_string(), "[::1]:443");
+        assert_eq!(
+            candidates(&[], &["[::1]:443"]).default_address().to_string(),
+            "[::1]:443"
+        );
     }
 
     #[test]
     fn another_implementation_reads_them() {
-        let all = doors(&["192.0.2.1:5000"], &["[2001:db8::1]:443"]);
+        let all = candidates(&["192.0.2.1:5000"], &["[2001:db8::1]:443"]);
         for (line, tcp) in all.lines().lines().zip([false, true]) {
             let text = line.strip_prefix("a=candidate:").unwrap();
             let read = rtc::ice::candidate::unmarshal_candidate(text).unwrap();

@@ -20,8 +20,8 @@ fn parameters(format: &Format) -> RTCRtpCodecParameters {
         parameter: parameter.into(),
     };
     let (kind, channels, rtcp_feedback) = if codec.is_video() {
-        let asks = vec![feedback("nack", ""), feedback("nack", "pli"), feedback("ccm", "fir")];
-        ("video", 0, asks)
+        let video_feedback = vec![feedback("nack", ""), feedback("nack", "pli"), feedback("ccm", "fir")];
+        ("video", 0, video_feedback)
     } else {
         ("audio", 2, Vec::new())
     };
@@ -116,12 +116,12 @@ pub(crate) mod tests {
     /// An offer in the style of OBS (libdatachannel): credentials in every section, an `LS` group beside BUNDLE,
     /// complete candidates, and one codec per kind.
     pub(crate) fn obs(video: &str) -> String {
-        let print = ["3C"; 32].join(":");
+        let fingerprint = ["3C"; 32].join(":");
         let ice = "a=setup:actpass\r\na=ice-ufrag:oBsU\r\na=ice-pwd:0123456789abcdefABCDEF\r\na=rtcp-mux\r\n";
         format!(
             "v=0\r\no=rtc 2764529 0 IN IP4 127.0.0.1\r\ns=-\r\nt=0 0\r\na=group:BUNDLE 0 1\r\na=group:LS 0 1\r\n\
              a=msid-semantic:WMS *\r\na=setup:actpass\r\na=ice-ufrag:oBsU\r\na=ice-pwd:0123456789abcdefABCDEF\r\n\
-             a=ice-options:ice2,trickle\r\na=fingerprint:sha-256 {print}\r\n\
+             a=ice-options:ice2,trickle\r\na=fingerprint:sha-256 {fingerprint}\r\n\
              m=audio 53211 UDP/TLS/RTP/SAVPF 111\r\nc=IN IP4 192.0.2.7\r\na=mid:0\r\na=sendonly\r\n\
              a=ssrc:1111 cname:obs\r\na=ssrc:1111 msid:obs-stream obs-audio\r\na=msid:obs-stream obs-audio\r\n{ice}\
              a=rtpmap:111 opus/48000/2\r\n\
@@ -137,7 +137,7 @@ pub(crate) mod tests {
          a=fmtp:96 profile-level-id=42e01f;packetization-mode=1;level-asymmetry-allowed=1\r\n";
 
     #[track_caller]
-    fn taken(name: &str, text: &str, expect: &[(u8, Codec)]) {
+    fn assert_accepted(name: &str, text: &str, expect: &[(u8, Codec)]) {
         let offer = Offer::parse(text, 65_536).unwrap();
         assert_eq!(kinds(&offer).unwrap().len(), offer.sections.len(), "{name}");
         let types: Vec<_> = formats(&offer).iter().map(|f| (f.payload_type, f.codec)).collect();
@@ -148,27 +148,27 @@ pub(crate) mod tests {
     #[test]
     fn encoders_of_every_shape_are_taken() {
         let opus = (111, Codec::Opus);
-        taken("OBS", &obs(OBS_H264), &[opus, (96, Codec::H264)]);
+        assert_accepted("OBS", &obs(OBS_H264), &[opus, (96, Codec::H264)]);
         let high = OBS_H264.replace("42e01f", "640c2a");
-        taken("OBS, high profile", &obs(&high), &[opus, (96, Codec::H264)]);
-        taken("OBS, AV1", &obs("a=rtpmap:96 AV1/90000\r\n"), &[opus, (96, Codec::Av1)]);
+        assert_accepted("OBS, high profile", &obs(&high), &[opus, (96, Codec::H264)]);
+        assert_accepted("OBS, AV1", &obs("a=rtpmap:96 AV1/90000\r\n"), &[opus, (96, Codec::Av1)]);
         let with_rtx =
             obs(OBS_H264).replace("SAVPF 96", "SAVPF 96 97") + "a=rtpmap:97 rtx/90000\r\na=fmtp:97 apt=96\r\n";
-        taken("with RTX", &with_rtx, &[opus, (96, Codec::H264)]);
+        assert_accepted("with RTX", &with_rtx, &[opus, (96, Codec::H264)]);
         let alone = obs(OBS_H264);
         let (head, video) = alone.split_once("m=audio").unwrap();
         let video = video.split_once("m=video").unwrap().1;
         let alone = head.replace("BUNDLE 0 1", "BUNDLE 1") + "m=video" + video;
-        taken("pictures without sound", &alone, &[(96, Codec::H264)]);
+        assert_accepted("pictures without sound", &alone, &[(96, Codec::H264)]);
     }
 
     #[track_caller]
-    fn refused(name: &str, text: &str, code: &str, says: &str) {
+    fn assert_rejected(name: &str, text: &str, code: &str, reason: &str) {
         let error = Offer::parse(text, 65_536)
             .and_then(|offer| kinds(&offer))
             .expect_err(name);
         assert_eq!(error.code(), code, "{name}");
-        assert!(error.to_string().contains(says), "{name}: {error}");
+        assert!(error.to_string().contains(reason), "{name}: {error}");
     }
 
     #[test]
@@ -188,14 +188,14 @@ pub(crate) mod tests {
             ("no ICE", good.replace("a=ice-ufrag:oBsU\r\n", ""), "a=ice-ufrag"),
             ("SHA-1", good.replace("sha-256", "sha-1"), "SHA-256"),
         ];
-        for (name, text, says) in &table {
-            refused(name, text, "bad_request", says);
+        for (name, text, reason) in &table {
+            assert_rejected(name, text, "bad_request", reason);
         }
     }
 
     /// Asserts that `part` has a line starting with each of the `expect` prefixes.
     #[track_caller]
-    fn says(name: &str, part: &str, expect: &[&str]) {
+    fn assert_lines(name: &str, part: &str, expect: &[&str]) {
         for start in expect {
             assert!(
                 part.lines().any(|line| line.starts_with(start)),
@@ -211,16 +211,16 @@ pub(crate) mod tests {
         let media = Media::start(Options::default(), peers, events, control).await.unwrap();
         let answer = media.publish("lamp", &obs(OBS_H264)).await.unwrap().sdp;
         let (all, rest) = answer.split_once("m=audio ").unwrap();
-        let (sound, picture) = rest.split_once("m=video ").unwrap();
-        says("both", all, &["a=group:BUNDLE 0 1"]);
-        says("sound", sound, &["a=mid:0", "a=recvonly", "a=rtpmap:111 opus/48000/2"]);
-        says("picture", picture, &["a=mid:1", "a=recvonly", "a=rtpmap:96 H264/90000"]);
-        let parameters = picture.lines().find(|line| line.starts_with("a=fmtp:96 ")).unwrap();
+        let (audio, video) = rest.split_once("m=video ").unwrap();
+        assert_lines("both", all, &["a=group:BUNDLE 0 1"]);
+        assert_lines("sound", audio, &["a=mid:0", "a=recvonly", "a=rtpmap:111 opus/48000/2"]);
+        assert_lines("picture", video, &["a=mid:1", "a=recvonly", "a=rtpmap:96 H264/90000"]);
+        let parameters = video.lines().find(|line| line.starts_with("a=fmtp:96 ")).unwrap();
         assert!(parameters.contains("packetization-mode=1"), "{parameters}");
         // OBS does not trickle, so the answer needs candidates. It must also pick a DTLS role: `actpass` is only valid
         // in offers.
-        let way = ["a=ice-ufrag:", "a=ice-pwd:", "a=fingerprint:sha-256 ", "a=candidate:"];
-        says("the way", &answer, &way);
+        let ice = ["a=ice-ufrag:", "a=ice-pwd:", "a=fingerprint:sha-256 ", "a=candidate:"];
+        assert_lines("the way", &answer, &ice);
         let mut setups = answer.lines().filter_map(|line| line.strip_prefix("a=setup:"));
         assert!(setups.clone().count() > 0 && setups.all(|setup| ["active", "passive"].contains(&setup)));
         media.shutdown().await;

@@ -41,7 +41,7 @@ pub(crate) struct Format {
     /// The `a=rtpmap` value, verbatim, such as `opus/48000/2`.
     pub(crate) rtpmap: String,
     /// The associated RTX payload type (RFC 4588), if offered.
-    pub(crate) again: Option<u8>,
+    pub(crate) rtx: Option<u8>,
 }
 
 /// One media section.
@@ -62,13 +62,13 @@ pub(crate) struct Section {
     /// The supported formats, in the peer's order.
     pub(crate) formats: Vec<Format>,
     /// RTX payload types, each with the payload type that it repairs (`apt`).
-    again: Vec<(u8, Option<u8>)>,
+    rtx: Vec<(u8, Option<u8>)>,
     /// Id of the TWCC header extension, if offered.
-    pub(crate) counts: Option<u8>,
+    pub(crate) twcc_id: Option<u8>,
 }
 
 /// The header extension for transport-wide congestion control (TWCC).
-pub(crate) const COUNTS_URI: &str = "http://www.ietf.org/id/draft-holmer-rmcat-transport-wide-cc-extensions-01";
+pub(crate) const TWCC_URI: &str = "http://www.ietf.org/id/draft-holmer-rmcat-transport-wide-cc-extensions-01";
 
 /// A validated offer.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -81,7 +81,7 @@ pub(crate) struct Offer {
     pub(crate) sections: Vec<Section>,
 }
 
-pub(crate) fn token(value: &str, lengths: std::ops::RangeInclusive<usize>) -> bool {
+pub(crate) fn is_token(value: &str, lengths: std::ops::RangeInclusive<usize>) -> bool {
     lengths.contains(&value.len()) && value.bytes().all(|b| b.is_ascii_graphic())
 }
 
@@ -99,7 +99,7 @@ fn fingerprint(value: &str) -> Option<[u8; 32]> {
 }
 
 #[derive(Default)]
-struct Reading {
+struct OfferParser {
     ufrag: Option<String>,
     password: Option<String>,
     fingerprint: Option<[u8; 32]>,
@@ -108,7 +108,7 @@ struct Reading {
     sections: Vec<Section>,
 }
 
-impl Reading {
+impl OfferParser {
     fn media(&mut self, value: &str) -> Result<(), MediaError> {
         let bad = MediaError::BadSdp("a media line");
         let mut words = value.split_ascii_whitespace();
@@ -117,7 +117,7 @@ impl Reading {
         };
         let listed: Vec<&str> = words.collect();
         let port_ok = port.split('/').next().is_some_and(|p| p.parse::<u16>().is_ok());
-        if !port_ok || !token(name, 1..=32) || !token(protocol, 1..=32) || listed.len() > FORMATS_MAX {
+        if !port_ok || !is_token(name, 1..=32) || !is_token(protocol, 1..=32) || listed.len() > FORMATS_MAX {
             return Err(bad);
         }
         if self.sections.len() >= MEDIA_MAX {
@@ -137,8 +137,8 @@ impl Reading {
             receives: true,
             sends: true,
             formats: Vec::new(),
-            again: Vec::new(),
-            counts: None,
+            rtx: Vec::new(),
+            twcc_id: None,
         });
         Ok(())
     }
@@ -146,10 +146,10 @@ impl Reading {
     fn attribute(&mut self, name: &str, value: &str) -> Result<(), MediaError> {
         match name {
             "ice-ufrag" if self.ufrag.is_none() => {
-                self.ufrag = Some(value.into()).filter(|v: &String| token(v, 4..=256));
+                self.ufrag = Some(value.into()).filter(|v: &String| is_token(v, 4..=256));
             }
             "ice-pwd" if self.password.is_none() => {
-                self.password = Some(value.into()).filter(|v: &String| token(v, 22..=256));
+                self.password = Some(value.into()).filter(|v: &String| is_token(v, 22..=256));
             }
             "fingerprint" if self.fingerprint.is_none() => self.fingerprint = fingerprint(value),
             "setup" => {
@@ -174,16 +174,16 @@ impl Reading {
 impl Section {
     fn attribute(&mut self, name: &str, value: &str) -> Result<(), MediaError> {
         match name {
-            "mid" if token(value, 1..=64) => self.mid = value.into(),
+            "mid" if is_token(value, 1..=64) => self.mid = value.into(),
             "mid" => return Err(MediaError::BadSdp("a=mid")),
             "sendonly" => self.receives = false,
             "recvonly" => self.sends = false,
             "inactive" => (self.receives, self.sends) = (false, false),
             "extmap" => {
-                if let Some((id, COUNTS_URI)) = value.split_once(' ') {
+                if let Some((id, TWCC_URI)) = value.split_once(' ') {
                     let id = id.split('/').next().and_then(|id| id.parse().ok());
                     // Only these ids fit the one-byte header form (RFC 8285).
-                    self.counts = id.filter(|id| (1..=14).contains(id));
+                    self.twcc_id = id.filter(|id| (1..=14).contains(id));
                 }
             }
             "rtpmap" => {
@@ -192,9 +192,9 @@ impl Section {
                 };
                 let codec = map.split('/').next().and_then(Codec::by_name);
                 if let (Ok(payload_type @ 0..=127), true) = (payload_type.parse(), map.starts_with("rtx/"))
-                    && self.again.len() < FORMATS_MAX
+                    && self.rtx.len() < FORMATS_MAX
                 {
-                    self.again.push((payload_type, None));
+                    self.rtx.push((payload_type, None));
                 }
                 let kind_fits = codec.is_some_and(|c| c.is_video() == (self.kind == Kind::Video));
                 if let (Ok(payload_type @ 0..=127), Some(codec), true) = (payload_type.parse(), codec, kind_fits)
@@ -205,7 +205,7 @@ impl Section {
                         codec,
                         fmtp: String::new(),
                         rtpmap: map.trim().into(),
-                        again: None,
+                        rtx: None,
                     });
                 }
             }
@@ -217,7 +217,7 @@ impl Section {
                 if let Some(format) = self.formats.iter_mut().find(|f| Some(f.payload_type) == wanted) {
                     format.fmtp = parameters.trim().into();
                 }
-                if let Some((_, of)) = self.again.iter_mut().find(|again| Some(again.0) == wanted) {
+                if let Some((_, of)) = self.rtx.iter_mut().find(|rtx| Some(rtx.0) == wanted) {
                     *of = parameters.trim().strip_prefix("apt=").and_then(|apt| apt.parse().ok());
                 }
             }
@@ -229,10 +229,10 @@ impl Section {
 
 impl Section {
     /// Links formats to their RTX payload types. Attributes may come in any order, so this runs after parsing.
-    fn pair(&mut self) {
+    fn link_rtx(&mut self) {
         for format in &mut self.formats {
-            let own = |again: &&(u8, Option<u8>)| again.1 == Some(format.payload_type);
-            format.again = self.again.iter().find(own).map(|again| again.0);
+            let own = |rtx: &&(u8, Option<u8>)| rtx.1 == Some(format.payload_type);
+            format.rtx = self.rtx.iter().find(own).map(|rtx| rtx.0);
         }
     }
 }
@@ -246,28 +246,28 @@ impl Offer {
         if !text.starts_with("v=0") {
             return Err(MediaError::BadSdp("it doesn't start with v=0"));
         }
-        let mut reading = Reading::default();
+        let mut parser = OfferParser::default();
         for line in text.lines() {
             let line = line.trim_end();
             if line.bytes().any(|b| b.is_ascii_control()) {
                 return Err(MediaError::BadSdp("a control character"));
             }
             match line.split_once('=') {
-                Some(("m", value)) => reading.media(value)?,
+                Some(("m", value)) => parser.media(value)?,
                 Some(("a", attribute)) => {
                     let (name, value) = attribute.split_once(':').unwrap_or((attribute, ""));
-                    reading.attribute(name, value.trim())?;
+                    parser.attribute(name, value.trim())?;
                 }
                 Some((key, _)) if key.len() == 1 => {}
                 None if line.is_empty() => {}
                 _ => return Err(MediaError::BadSdp("a line that is no key=value")),
             }
         }
-        reading.finish()
+        parser.finish()
     }
 }
 
-impl Reading {
+impl OfferParser {
     fn finish(mut self) -> Result<Offer, MediaError> {
         if !self.sections.iter().any(|s| s.kind != Kind::Other) {
             return Err(MediaError::BadSdp("no audio or video section"));
@@ -281,7 +281,7 @@ impl Reading {
         if self.sections.iter().all(|s| s.formats.is_empty()) {
             return Err(MediaError::NoCodec("VP8, H264, VP9, AV1 and opus are spoken"));
         }
-        self.sections.iter_mut().for_each(Section::pair);
+        self.sections.iter_mut().for_each(Section::link_rtx);
         Ok(Offer {
             ufrag: self.ufrag.ok_or(MediaError::BadSdp("no a=ice-ufrag"))?,
             password: self.password.ok_or(MediaError::BadSdp("no a=ice-pwd"))?,
@@ -314,10 +314,10 @@ mod tests {
             codecs,
             [vec![(111, Codec::Opus)], vec![(96, Codec::Vp8), (102, Codec::H264)]]
         );
-        let again: Vec<Option<u8>> = offer.sections[1].formats.iter().map(|f| f.again).collect();
-        assert_eq!(again, [Some(97), None]);
-        let counts: Vec<Option<u8>> = offer.sections.iter().map(|s| s.counts).collect();
-        assert_eq!(counts, [None, Some(3)]);
+        let rtx: Vec<Option<u8>> = offer.sections[1].formats.iter().map(|f| f.rtx).collect();
+        assert_eq!(rtx, [Some(97), None]);
+        let twcc_id: Vec<Option<u8>> = offer.sections.iter().map(|s| s.twcc_id).collect();
+        assert_eq!(twcc_id, [None, Some(3)]);
         assert!(offer.sections.iter().all(|s| s.receives && !s.sends));
     }
 

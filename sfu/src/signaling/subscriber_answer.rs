@@ -5,20 +5,20 @@
 //! viewer offers it, and otherwise the original SSRC.
 
 use crate::MediaError;
-use crate::signaling::candidates::Doors;
-use crate::signaling::sdp::{COUNTS_URI, Format, Kind, Offer, Section, Setup};
+use crate::signaling::candidates::Candidates;
+use crate::signaling::sdp::{Format, Kind, Offer, Section, Setup, TWCC_URI};
 use forward::Codec;
 use std::fmt::Write as _;
 
 /// The negotiated parameters of one downtrack.
 #[derive(Clone, Debug)]
-pub(crate) struct LegTerms {
+pub(crate) struct NegotiatedMedia {
     pub(crate) video: bool,
     pub(crate) ssrc: u32,
     /// SSRC of the RTX stream.
-    pub(crate) again: u32,
+    pub(crate) rtx: u32,
     /// Id of the TWCC header extension, if negotiated.
-    pub(crate) counts: Option<u8>,
+    pub(crate) twcc_id: Option<u8>,
     formats: Vec<Format>,
 }
 
@@ -30,7 +30,7 @@ fn parameter<'a>(fmtp: &'a str, name: &str) -> Option<&'a str> {
 }
 
 /// Scores a viewer's format against a source track. Higher is closer, and `None` is incompatible.
-fn suits(format: &Format, codec: Codec, fmtp: &str) -> Option<u8> {
+fn match_score(format: &Format, codec: Codec, fmtp: &str) -> Option<u8> {
     if format.codec != codec {
         return None;
     }
@@ -56,10 +56,10 @@ fn suits(format: &Format, codec: Codec, fmtp: &str) -> Option<u8> {
     }
 }
 
-impl LegTerms {
+impl NegotiatedMedia {
     /// Whether TWCC can be used, which requires both the header extension and RTX.
-    pub(crate) fn can_count(&self) -> bool {
-        self.counts.is_some() && self.formats.iter().any(|format| format.again.is_some())
+    pub(crate) fn has_twcc(&self) -> bool {
+        self.twcc_id.is_some() && self.formats.iter().any(|format| format.rtx.is_some())
     }
 
     /// The media and RTX payload types for a source track. `None` if the viewer cannot decode it.
@@ -67,13 +67,13 @@ impl LegTerms {
         // Ties go to the format that the viewer listed first.
         let mut best: Option<(u8, &Format)> = None;
         for format in &self.formats {
-            if let Some(score) = suits(format, codec, fmtp)
+            if let Some(score) = match_score(format, codec, fmtp)
                 && best.is_none_or(|(held, _)| score > held)
             {
                 best = Some((score, format));
             }
         }
-        best.map(|(_, format)| (format.payload_type, format.again))
+        best.map(|(_, format)| (format.payload_type, format.rtx))
     }
 }
 
@@ -83,63 +83,66 @@ pub(crate) struct Ssrcs {
     pub(crate) video: u32,
     pub(crate) audio: u32,
     /// RTX stream of the video.
-    pub(crate) again: u32,
+    pub(crate) rtx: u32,
 }
 
 impl Ssrcs {
     /// Derives three distinct SSRCs from a random number.
-    pub(crate) fn from(drawn: u32) -> Ssrcs {
-        let base = drawn & !3;
+    pub(crate) fn from(random: u32) -> Ssrcs {
+        let base = random & !3;
         Ssrcs {
             video: base | 1,
             audio: base | 2,
-            again: base | 3,
+            rtx: base | 3,
         }
     }
 }
 
 /// The local parameters of an answer.
-pub(crate) struct Ours<'a> {
+pub(crate) struct LocalParams<'a> {
     pub(crate) ufrag: &'a str,
     pub(crate) password: &'a str,
     pub(crate) fingerprint: &'a str,
-    pub(crate) doors: &'a Doors,
+    pub(crate) candidates: &'a Candidates,
     pub(crate) ssrcs: Ssrcs,
     /// The live stream's video codec and format parameters, if any. The offer must support them.
-    pub(crate) wanted: Option<(Codec, String)>,
+    pub(crate) required_codec: Option<(Codec, String)>,
 }
 
-fn write_formats(out: &mut String, leg: &LegTerms) {
+fn write_formats(out: &mut String, media: &NegotiatedMedia) {
     for Format {
         payload_type,
         rtpmap,
         fmtp,
-        again,
+        rtx,
         ..
-    } in &leg.formats
+    } in &media.formats
     {
         let _ = write!(out, "a=rtpmap:{payload_type} {rtpmap}\r\n");
-        if leg.video {
+        if media.video {
             for feedback in ["nack", "nack pli", "ccm fir"] {
                 let _ = write!(out, "a=rtcp-fb:{payload_type} {feedback}\r\n");
             }
-            if leg.counts.is_some() {
+            if media.twcc_id.is_some() {
                 let _ = write!(out, "a=rtcp-fb:{payload_type} transport-cc\r\n");
             }
         }
         if !fmtp.is_empty() {
             let _ = write!(out, "a=fmtp:{payload_type} {fmtp}\r\n");
         }
-        if let Some(again) = again {
-            let _ = write!(
-                out,
-                "a=rtpmap:{again} rtx/90000\r\na=fmtp:{again} apt={payload_type}\r\n"
-            );
+        if let Some(rtx) = rtx {
+            let _ = write!(out, "a=rtpmap:{rtx} rtx/90000\r\na=fmtp:{rtx} apt={payload_type}\r\n");
         }
     }
 }
 
-fn write_section(out: &mut String, section: &Section, leg: Option<&LegTerms>, ours: &Ours<'_>, setup: &str) {
+fn write_section(
+    out: &mut String,
+    section: &Section,
+    media: Option<&NegotiatedMedia>,
+    ours: &LocalParams<'_>,
+    setup: &str,
+) {
     let Section {
         name,
         protocol,
@@ -147,19 +150,19 @@ fn write_section(out: &mut String, section: &Section, leg: Option<&LegTerms>, ou
         mid,
         ..
     } = section;
-    let Some(leg) = leg else {
+    let Some(media) = media else {
         let _ = write!(
             out,
             "m={name} 0 {protocol} {listed}\r\nc=IN IP4 0.0.0.0\r\na=mid:{mid}\r\na=inactive\r\n"
         );
         return;
     };
-    let address = ours.doors.default_address();
+    let address = ours.candidates.default_address();
     let family = if address.is_ipv4() { "IP4" } else { "IP6" };
-    let types = leg
+    let types = media
         .formats
         .iter()
-        .flat_map(|f| [Some(f.payload_type), f.again])
+        .flat_map(|f| [Some(f.payload_type), f.rtx])
         .flatten();
     let types: Vec<String> = types.map(|payload_type| payload_type.to_string()).collect();
     let _ = write!(out, "m={name} {} {protocol} {}\r\n", address.port(), types.join(" "));
@@ -170,56 +173,66 @@ fn write_section(out: &mut String, section: &Section, leg: Option<&LegTerms>, ou
     );
     let _ = write!(out, "a=ice-ufrag:{}\r\na=ice-pwd:{}\r\n", ours.ufrag, ours.password);
     let _ = write!(out, "a=fingerprint:sha-256 {}\r\na=setup:{setup}\r\n", ours.fingerprint);
-    if let Some(id) = leg.counts {
-        let _ = write!(out, "a=extmap:{id} {COUNTS_URI}\r\n");
+    if let Some(id) = media.twcc_id {
+        let _ = write!(out, "a=extmap:{id} {TWCC_URI}\r\n");
     }
-    write_formats(out, leg);
-    let resends = leg.formats.iter().any(|format| format.again.is_some());
-    if resends {
-        let _ = write!(out, "a=ssrc-group:FID {} {}\r\n", leg.ssrc, leg.again);
+    write_formats(out, media);
+    let has_rtx = media.formats.iter().any(|format| format.rtx.is_some());
+    if has_rtx {
+        let _ = write!(out, "a=ssrc-group:FID {} {}\r\n", media.ssrc, media.rtx_ssrc);
     }
     let _ = write!(out, "a=msid:rushroom {name}\r\n");
-    for ssrc in [Some(leg.ssrc), resends.then_some(leg.again)].into_iter().flatten() {
+    for ssrc in [Some(media.ssrc), has_rtx.then_some(media.rtx_ssrc)]
+        .into_iter()
+        .flatten()
+    {
         let _ = write!(
             out,
             "a=ssrc:{ssrc} cname:rushroom\r\na=ssrc:{ssrc} msid:rushroom {name}\r\n"
         );
     }
-    let _ = write!(out, "{}a=end-of-candidates\r\n", ours.doors.lines());
+    let _ = write!(out, "{}a=end-of-candidates\r\n", ours.candidates.lines());
 }
 
 /// Returns the SDP answer and the negotiated media. At most one audio and one video section are accepted; the others
 /// are rejected with port 0.
-pub(crate) fn answer(offer: &Offer, ours: &Ours<'_>, client: bool) -> Result<(String, Vec<LegTerms>), MediaError> {
-    let mut legs: Vec<Option<LegTerms>> = Vec::new();
+pub(crate) fn answer(
+    offer: &Offer,
+    ours: &LocalParams<'_>,
+    client: bool,
+) -> Result<(String, Vec<NegotiatedMedia>), MediaError> {
+    let mut accepted: Vec<Option<NegotiatedMedia>> = Vec::new();
     for section in &offer.sections {
         let video = section.kind == Kind::Video;
-        let taken = legs.iter().flatten().any(|leg: &LegTerms| leg.video == video);
+        let taken = accepted
+            .iter()
+            .flatten()
+            .any(|media: &NegotiatedMedia| media.video == video);
         let usable = section.receives && !section.formats.is_empty() && section.kind != Kind::Other && !taken;
         let ssrcs = ours.ssrcs;
         let mut formats = section.formats.clone();
         if !video {
             // Audio has no RTX, because a retransmission would arrive too late.
-            formats.iter_mut().for_each(|format| format.again = None);
+            formats.iter_mut().for_each(|format| format.rtx = None);
         }
-        legs.push(usable.then_some(LegTerms {
+        accepted.push(usable.then_some(NegotiatedMedia {
             video,
             ssrc: if video { ssrcs.video } else { ssrcs.audio },
-            again: ssrcs.again,
+            rtx_ssrc: ssrcs.rtx,
             // Audio's bitrate is negligible, so TWCC covers only video.
-            counts: section.counts.filter(|_| video),
+            twcc_id: section.twcc_id.filter(|_| video),
             formats,
         }));
     }
-    if legs.iter().all(Option::is_none) {
+    if accepted.iter().all(Option::is_none) {
         return Err(MediaError::NoCodec("nothing that the viewer receives can be sent"));
     }
-    if let Some((codec, fmtp)) = &ours.wanted
-        && legs.iter().flatten().any(|leg| leg.video)
-        && !legs
+    if let Some((codec, fmtp)) = &ours.required_codec
+        && accepted.iter().flatten().any(|media| media.video)
+        && !accepted
             .iter()
             .flatten()
-            .any(|leg| leg.payload_types(*codec, fmtp).is_some())
+            .any(|media| media.payload_types(*codec, fmtp).is_some())
     {
         return Err(MediaError::NoCodec("the viewer can't decode this stream"));
     }
@@ -227,8 +240,8 @@ pub(crate) fn answer(offer: &Offer, ours: &Ours<'_>, client: bool) -> Result<(St
     let mids: Vec<&str> = offer
         .sections
         .iter()
-        .zip(&legs)
-        .filter(|(_, leg)| leg.is_some())
+        .zip(&accepted)
+        .filter(|(_, media)| media.is_some())
         .map(|(s, _)| s.mid.as_str())
         .collect();
     let mut out = String::from("v=0\r\no=- 1 1 IN IP4 127.0.0.1\r\ns=-\r\nt=0 0\r\n");
@@ -237,10 +250,10 @@ pub(crate) fn answer(offer: &Offer, ours: &Ours<'_>, client: bool) -> Result<(St
         "a=group:BUNDLE {}\r\na=ice-lite\r\na=msid-semantic: WMS rushroom\r\n",
         mids.join(" ")
     );
-    for (section, leg) in offer.sections.iter().zip(&legs) {
-        write_section(&mut out, section, leg.as_ref(), ours, setup);
+    for (section, media) in offer.sections.iter().zip(&accepted) {
+        write_section(&mut out, section, media.as_ref(), ours, setup);
     }
-    Ok((out, legs.into_iter().flatten().collect()))
+    Ok((out, accepted.into_iter().flatten().collect()))
 }
 
 /// Whether this side is the DTLS client. It is unless the peer insists, as starting at the first ICE check saves a
@@ -255,26 +268,26 @@ mod tests {
     use super::*;
     use crate::testing::fixtures::offer;
 
-    static DOORS: std::sync::LazyLock<Doors> = std::sync::LazyLock::new(|| Doors {
+    static CANDIDATES: std::sync::LazyLock<Candidates> = std::sync::LazyLock::new(|| Candidates {
         udp: vec!["127.0.0.1:4000".parse().unwrap()],
         tcp: vec!["127.0.0.1:4001".parse().unwrap()],
     });
 
-    fn ours(wanted: Option<(Codec, String)>) -> Ours<'static> {
-        Ours {
+    fn ours(required_codec: Option<(Codec, String)>) -> LocalParams<'static> {
+        LocalParams {
             ufrag: "ours",
             password: "9876543210987654321098",
             fingerprint: "AA:BB",
-            doors: &DOORS,
+            candidates: &CANDIDATES,
             ssrcs: Ssrcs::from(8),
-            wanted,
+            required_codec,
         }
     }
 
     #[test]
     fn both_media_are_answered_in_the_offers_order() {
         let offer = Offer::parse(&offer(), 65_536).unwrap();
-        let (sdp, legs) = answer(&offer, &ours(None), true).unwrap();
+        let (sdp, accepted) = answer(&offer, &ours(None), true).unwrap();
         let media: Vec<&str> = sdp.lines().filter(|l| l.starts_with("m=")).collect();
         assert_eq!(
             media,
@@ -285,19 +298,22 @@ mod tests {
         );
         assert!(sdp.contains("a=group:BUNDLE 0 1\r\n") && sdp.contains("a=setup:active\r\n"));
         assert_eq!(
-            legs.iter().map(|l| (l.video, l.ssrc)).collect::<Vec<_>>(),
+            accepted.iter().map(|l| (l.video, l.ssrc)).collect::<Vec<_>>(),
             [(false, 10), (true, 9)]
         );
         let rtx = "a=rtpmap:97 rtx/90000\r\na=fmtp:97 apt=96\r\n";
-        assert!(sdp.contains(&format!("a=extmap:3 {COUNTS_URI}\r\n")) && sdp.contains("a=rtcp-fb:96 transport-cc\r\n"));
-        assert_eq!(legs.iter().map(LegTerms::can_count).collect::<Vec<_>>(), [false, true]);
+        assert!(sdp.contains(&format!("a=extmap:3 {TWCC_URI}\r\n")) && sdp.contains("a=rtcp-fb:96 transport-cc\r\n"));
+        assert_eq!(
+            accepted.iter().map(NegotiatedMedia::has_twcc).collect::<Vec<_>>(),
+            [false, true]
+        );
         assert!(sdp.contains(rtx) && sdp.contains("a=ssrc-group:FID 9 11\r\n") && sdp.contains("a=ssrc:11 cname:"));
     }
 
     #[test]
     fn payload_types_are_the_legs_own() {
         let offer = Offer::parse(&offer(), 65_536).unwrap();
-        let (_, legs) = answer(&offer, &ours(None), true).unwrap();
+        let (_, accepted) = answer(&offer, &ours(None), true).unwrap();
         let table = [
             (Codec::Vp8, "", Some((96, Some(97)))),
             (
@@ -309,7 +325,7 @@ mod tests {
             (Codec::Opus, "", None),
         ];
         for (codec, fmtp, expect) in table {
-            assert_eq!(legs[1].payload_types(codec, fmtp), expect, "{codec:?}");
+            assert_eq!(accepted[1].payload_types(codec, fmtp), expect, "{codec:?}");
         }
     }
 
@@ -317,10 +333,10 @@ mod tests {
     fn what_nobody_could_see_is_refused() {
         let sends = offer().replace("recvonly", "sendonly");
         let vp8_only = offer().replace("H264", "X264");
-        for (text, wanted) in [(sends, None), (vp8_only, Some((Codec::H264, String::new())))] {
+        for (text, required_codec) in [(sends, None), (vp8_only, Some((Codec::H264, String::new())))] {
             let offer = Offer::parse(&text, 65_536).unwrap();
             assert!(matches!(
-                answer(&offer, &ours(wanted), true),
+                answer(&offer, &ours(required_codec), true),
                 Err(MediaError::NoCodec(_))
             ));
         }
@@ -329,8 +345,8 @@ mod tests {
     #[test]
     fn a_data_channel_is_refused_in_its_place() {
         let text = offer() + "m=application 9 UDP/DTLS/SCTP webrtc-datachannel\r\na=mid:2\r\n";
-        let (sdp, legs) = answer(&Offer::parse(&text, 65_536).unwrap(), &ours(None), false).unwrap();
-        assert_eq!(legs.len(), 2);
+        let (sdp, accepted) = answer(&Offer::parse(&text, 65_536).unwrap(), &ours(None), false).unwrap();
+        assert_eq!(accepted.len(), 2);
         assert!(sdp.contains("m=application 0 UDP/DTLS/SCTP webrtc-datachannel\r\n") && sdp.contains("BUNDLE 0 1\r\n"));
     }
 }

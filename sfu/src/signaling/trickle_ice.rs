@@ -1,8 +1,8 @@
 //! SDP fragments for trickle ICE and ICE restarts (RFC 8840), as exchanged by `PATCH` on a WHIP or WHEP session.
 
 use crate::MediaError;
-use crate::signaling::candidates::Doors;
-use crate::signaling::sdp::token;
+use crate::signaling::candidates::Candidates;
+use crate::signaling::sdp::is_token;
 
 /// The peer's ICE credentials, if present, and its candidates.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -35,8 +35,8 @@ impl Fragment {
         for line in text.lines().map(str::trim_end).filter(|l| !l.is_empty()) {
             match line.split_once('=') {
                 Some(("a", attribute)) => match attribute.split_once(':') {
-                    Some(("ice-ufrag", value)) if token(value, 4..=256) => fragment.ufrag = Some(value.into()),
-                    Some(("ice-pwd", value)) if token(value, 22..=256) => fragment.password = Some(value.into()),
+                    Some(("ice-ufrag", value)) if is_token(value, 4..=256) => fragment.ufrag = Some(value.into()),
+                    Some(("ice-pwd", value)) if is_token(value, 22..=256) => fragment.password = Some(value.into()),
                     Some(("ice-ufrag" | "ice-pwd", _)) => return Err(MediaError::BadSdp("ICE credentials")),
                     Some(("mid", value)) => mid = Some(value.to_string()),
                     Some(("candidate", _)) if fragment.candidates.len() < 64 => {
@@ -70,7 +70,7 @@ pub(crate) fn restarted(offer: &str, ufrag: &str, password: &str) -> String {
 }
 
 /// Extracts an answer's ICE credentials and candidates as a fragment. With BUNDLE, the first section's apply to all.
-pub(crate) fn of_answer(answer: &str) -> String {
+pub(crate) fn from_answer(answer: &str) -> String {
     let lines = || answer.lines().map(str::trim_end);
     let first = |name: &str| lines().find(|line| line.starts_with(name));
     let section = ["a=ice-ufrag:", "a=ice-pwd:", "m=", "a=mid:"]
@@ -89,10 +89,10 @@ pub(crate) fn of_answer(answer: &str) -> String {
 }
 
 /// The response to a viewer's ICE restart: the new credentials and the local candidates.
-pub(crate) fn of_doors(ufrag: &str, password: &str, doors: &Doors) -> String {
+pub(crate) fn restart_response(ufrag: &str, password: &str, candidates: &Candidates) -> String {
     format!(
         "a=ice-lite\r\na=ice-ufrag:{ufrag}\r\na=ice-pwd:{password}\r\n{}a=end-of-candidates\r\n",
-        doors.lines()
+        candidates.lines()
     )
 }
 
@@ -150,7 +150,7 @@ mod tests {
             host(2)
         );
         let expect = format!("{credentials}{}{}a=end-of-candidates\r\n", section(0), host(1));
-        assert_eq!(of_answer(&answer), expect);
+        assert_eq!(from_answer(&answer), expect);
         let read = Fragment::parse(&expect, 1_000).unwrap();
         assert_eq!((read.ufrag.as_deref(), read.candidates.len()), (Some("ours"), 1));
     }

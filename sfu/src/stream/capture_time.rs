@@ -11,7 +11,7 @@
 //! node on the path: the moving average of the time from capture until a frame is complete there.
 
 use crate::metrics::{self, DelayLeg};
-use crate::stream::{Clock, Track};
+use crate::stream::{MediaClock, Track};
 use forward::capture::{Apart, Line, Seller, abs_capture_time};
 use forward::rtp::Header;
 use forward::trunk::LEGS_MAX;
@@ -21,193 +21,203 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 /// Interval at which a mapping is sent to child relays.
-const TELL_MS: u64 = 250;
+const UPDATE_INTERVAL_MS: u64 = 250;
 /// One frame in this many is recorded in the delay histogram.
-const ONE_IN: u32 = 16;
+const SAMPLE_EVERY: u32 = 16;
 /// A new sample has weight `1 / EWMA_DIVISOR` in the moving average.
-const SHARE: i64 = 16;
+const EWMA_DIVISOR: i64 = 16;
 /// Longer delays come from cached frames and are ignored.
-const FAR: i64 = 10_000_000;
+const DELAY_MAX_US: i64 = 10_000_000;
 /// The RTP header extension that carries a packet's capture time.
-pub(crate) const ACT_URI: &str = "http://www.webrtc.org/experiments/rtp-hdrext/abs-capture-time";
+pub(crate) const ABS_CAPTURE_TIME_URI: &str = "http://www.webrtc.org/experiments/rtp-hdrext/abs-capture-time";
 
 /// Estimates a publisher's clock and derives its tracks' mappings from it.
-pub(crate) struct Uplink {
-    clock: Clock,
+pub(crate) struct UplinkTiming {
+    clock: MediaClock,
     seller: Mutex<Seller>,
     /// Id of the `abs-capture-time` extension, if it was offered.
-    act: Option<u8>,
+    extension_id: Option<u8>,
 }
 
-impl Uplink {
+impl UplinkTiming {
     /// `offer` is the publisher's SDP, which assigns the extension ids.
-    pub(crate) fn new(clock: Clock, offer: &str) -> Arc<Uplink> {
-        Arc::new(Uplink {
+    pub(crate) fn new(clock: MediaClock, offer: &str) -> Arc<UplinkTiming> {
+        Arc::new(UplinkTiming {
             clock,
             seller: Mutex::default(),
-            act: act_id(offer),
+            extension_id: capture_time_extension_id(offer),
         })
     }
 
     /// Handles a sender report that arrived `at`.
-    pub(crate) fn report(&self, ssrc: u32, ntp: u64, rtp: u32, at: Instant) {
+    pub(crate) fn on_sender_report(&self, ssrc: u32, ntp: u64, rtp: u32, at: Instant) {
         self.seller.lock().report(ssrc, ntp, rtp, self.clock.us_at(at));
     }
 
     /// Adds a sample of the round trip to the publisher.
-    pub(crate) fn round_trip(&self, took: Duration) {
+    pub(crate) fn on_round_trip(&self, rtt: Duration) {
         let now = self.clock.us();
-        self.seller.lock().round_trip(took.as_micros() as i64, now);
+        self.seller.lock().round_trip(rtt.as_micros() as i64, now);
     }
 
     /// Updates the track's mapping from an incoming packet.
-    pub(crate) fn packet(&self, track: &Track, raw: &[u8]) {
+    pub(crate) fn on_packet(&self, track: &Track, raw: &[u8]) {
         let Ok(header) = Header::parse(raw) else { return };
         let now = self.clock.us();
-        let said = self
-            .act
-            .and_then(|act| header.elements(raw).find(|(id, _)| *id == act))
+        let capture_time = self
+            .extension_id
+            .and_then(|extension_id| header.elements(raw).find(|(id, _)| *id == extension_id))
             .and_then(|(_, data)| abs_capture_time(data));
         let mut seller = self.seller.lock();
         seller.packet(header.ssrc, track.codec.clock_rate(), header.timestamp, now);
-        if let Some((ntp, ahead)) = said {
-            seller.captured(header.ssrc, ntp, ahead, header.timestamp, now);
+        if let Some((ntp, offset)) = capture_time {
+            seller.captured(header.ssrc, ntp, offset, header.timestamp, now);
         }
-        let line = seller.line(header.ssrc);
+        let mapping = seller.line(header.ssrc);
         drop(seller);
-        if let Some(line) = line {
-            track.capture.is(line, &[]);
+        if let Some(mapping) = mapping {
+            track.capture.set(mapping, &[]);
         }
     }
 }
 
-fn act_id(offer: &str) -> Option<u8> {
+fn capture_time_extension_id(offer: &str) -> Option<u8> {
     let value = |line: &'_ str| -> Option<u8> {
         let (id, uri) = line.trim_end().strip_prefix("a=extmap:")?.split_once(' ')?;
         let id = id.split('/').next()?.parse().ok()?;
-        (uri.split(' ').next() == Some(ACT_URI) && id != 0).then_some(id)
+        (uri.split(' ').next() == Some(ABS_CAPTURE_TIME_URI) && id != 0).then_some(id)
     };
     // With BUNDLE, an extension has the same id in every section.
     offer.lines().find_map(value)
 }
 
 #[derive(Default)]
-struct Held {
-    line: Option<Line>,
+struct TimingState {
+    mapping: Option<Line>,
     /// Delay from capture to each upstream node.
-    above: Vec<u32>,
+    upstream_us: Vec<u32>,
     /// Delay from capture to this node.
-    here: Option<i64>,
-    pictures: u32,
-    told: Option<u64>,
+    local_us: Option<i64>,
+    frames: u32,
+    sent_at_ms: Option<u64>,
 }
 
 /// A track's mapping from RTP time to capture time, and its delays.
 #[derive(Default)]
-pub(crate) struct Capture {
-    held: Mutex<Held>,
+pub(crate) struct CaptureTiming {
+    state: Mutex<TimingState>,
 }
 
-impl Capture {
+impl CaptureTiming {
     /// Sets the mapping and the delays of the upstream nodes.
-    pub(crate) fn is(&self, line: Line, above: &[u32]) {
-        let mut held = self.held.lock();
-        held.line = Some(line);
-        if held.above != above {
-            held.above.clear();
-            held.above.extend_from_slice(above);
+    pub(crate) fn set(&self, mapping: Line, upstream_us: &[u32]) {
+        let mut state = self.state.lock();
+        state.mapping = Some(mapping);
+        if state.upstream_us != upstream_us {
+            state.upstream_us.clear();
+            state.upstream_us.extend_from_slice(upstream_us);
         }
     }
 
-    pub(crate) fn line(&self) -> Option<Line> {
-        self.held.lock().line
+    pub(crate) fn mapping(&self) -> Option<Line> {
+        self.state.lock().mapping
     }
 
     /// Records the delay of a frame that has just become complete.
-    pub(crate) fn picture(&self, timestamp: u32, now: i64) {
-        let mut held = self.held.lock();
-        let Some(line) = held.line else { return };
-        let took = now.saturating_sub(line.at(timestamp));
+    pub(crate) fn frame_completed(&self, timestamp: u32, now: i64) {
+        let mut state = self.state.lock();
+        let Some(mapping) = state.mapping else { return };
+        let delay = now.saturating_sub(mapping.at(timestamp));
         // A replayed or retransmitted frame does not reflect the path's delay.
-        if !(0..FAR).contains(&took) {
+        if !(0..DELAY_MAX_US).contains(&delay) {
             return;
         }
-        let mean = held.here.unwrap_or(took);
-        held.here = Some(mean + (took - mean) / SHARE);
-        held.pictures = held.pictures.wrapping_add(1);
-        if held.pictures % ONE_IN == 1 {
-            let (leg, before) = match held.above.last() {
+        let mean = state.local_us.unwrap_or(delay);
+        state.local_us = Some(mean + (delay - mean) / EWMA_DIVISOR);
+        state.frames = state.frames.wrapping_add(1);
+        if state.frames % SAMPLE_EVERY == 1 {
+            let (leg, before) = match state.upstream_us.last() {
                 Some(before) => (DelayLeg::Hop, i64::from(*before)),
-                None => (DelayLeg::Uplink, 0),
+                None => (DelayLeg::UplinkTiming, 0),
             };
-            metrics::delay(leg, Duration::from_micros((took - before).max(0) as u64));
+            metrics::delay(leg, Duration::from_micros((delay - before).max(0) as u64));
         }
     }
 
     /// Delay from capture to each node on the path, this node last.
-    pub(crate) fn legs(&self) -> Vec<u32> {
-        Held::legs(&self.held.lock())
+    pub(crate) fn delays_us(&self) -> Vec<u32> {
+        TimingState::delays_us(&self.state.lock())
     }
 
     /// The mapping and delays for child relays, if an update is due.
-    pub(crate) fn due(&self, now_ms: u64) -> Option<(Line, Vec<u32>)> {
-        let mut held = self.held.lock();
-        let line = held.line?;
-        if held.told.is_some_and(|told| now_ms < told + TELL_MS) {
+    pub(crate) fn due_update(&self, now_ms: u64) -> Option<(Line, Vec<u32>)> {
+        let mut state = self.state.lock();
+        let mapping = state.mapping?;
+        if state
+            .sent_at_ms
+            .is_some_and(|sent_at_ms| now_ms < sent_at_ms + UPDATE_INTERVAL_MS)
+        {
             return None;
         }
-        held.told = Some(now_ms);
-        Some((line, held.legs()))
+        state.sent_at_ms = Some(now_ms);
+        Some((mapping, state.delays_us()))
     }
 }
 
-impl Held {
-    fn legs(&self) -> Vec<u32> {
-        let here = self.here.map(|here| u32::try_from(here).unwrap_or(u32::MAX));
-        self.above.iter().copied().chain(here).take(LEGS_MAX).collect()
+impl TimingState {
+    fn delays_us(&self) -> Vec<u32> {
+        let local_us = self
+            .local_us
+            .map(|local_us| u32::try_from(local_us).unwrap_or(u32::MAX));
+        self.upstream_us
+            .iter()
+            .copied()
+            .chain(local_us)
+            .take(LEGS_MAX)
+            .collect()
     }
 }
 
 /// Clock offsets of parent nodes.
 #[derive(Default)]
-pub(crate) struct Clocks {
-    apart: Mutex<HashMap<u64, Apart>>,
+pub(crate) struct ParentClocks {
+    offsets: Mutex<HashMap<u64, Apart>>,
 }
 
-impl Clocks {
+impl ParentClocks {
     /// Adds a sample: the request left at `sent`, the parent's clock read `theirs`, and the response arrived at `now`.
-    pub(crate) fn answered(&self, node: u64, (asked, theirs, now): (i64, i64, i64)) {
-        self.apart.lock().entry(node).or_default().answered(asked, theirs, now);
+    pub(crate) fn add_sample(&self, node: u64, (sent, theirs, now): (i64, i64, i64)) {
+        self.offsets.lock().entry(node).or_default().answered(sent, theirs, now);
     }
 
     /// Converts a parent's mapping to the local clock. `None` until the offset is known.
-    pub(crate) fn ours(&self, node: u64, line: Line) -> Option<Line> {
-        let ahead = self.apart.lock().get(&node)?.ahead()?;
-        Some(line.moved(ahead.saturating_neg()))
+    pub(crate) fn to_local(&self, node: u64, mapping: Line) -> Option<Line> {
+        let offset = self.offsets.lock().get(&node)?.ahead()?;
+        Some(mapping.moved(offset.saturating_neg()))
     }
 }
 
 /// The video track that a viewer receives, and the offset of the viewer's RTP timestamps from the track's.
 #[derive(Default)]
-pub(crate) struct Place(Mutex<(Weak<Track>, u32)>);
+pub(crate) struct ViewerTimeline(Mutex<(Weak<Track>, u32)>);
 
-impl Place {
-    pub(crate) fn is(&self, track: &Arc<Track>, ahead: u32) {
-        let mut held = self.0.lock();
-        if held.1 != ahead || !std::ptr::eq(held.0.as_ptr(), Arc::as_ptr(track)) {
-            *held = (Arc::downgrade(track), ahead);
+impl ViewerTimeline {
+    pub(crate) fn set(&self, track: &Arc<Track>, offset: u32) {
+        let mut state = self.0.lock();
+        if state.1 != offset || !std::ptr::eq(state.0.as_ptr(), Arc::as_ptr(track)) {
+            *state = (Arc::downgrade(track), offset);
         }
     }
 
     /// `None` if the track has ended or has no mapping yet.
-    pub(crate) fn captured(&self, clock: Clock) -> Option<Captured> {
-        let (track, ahead) = self.0.lock().clone();
+    pub(crate) fn captured(&self, clock: MediaClock) -> Option<Captured> {
+        let (track, offset) = self.0.lock().clone();
         let track = track.upgrade()?;
-        let line = track.capture.line()?;
+        let mapping = track.capture.mapping()?;
         Some(Captured {
-            rtp: line.rtp(clock.us()).wrapping_add(ahead),
-            rate: line.rate,
-            legs_us: track.capture.legs(),
+            rtp: mapping.rtp(clock.us()).wrapping_add(offset),
+            rate: mapping.rate,
+            legs_us: track.capture.delays_us(),
         })
     }
 }
@@ -229,7 +239,7 @@ mod tests {
     use super::*;
     use forward::Codec;
 
-    const LINE: Line = Line {
+    const MAPPING: Line = Line {
         rtp: 0,
         at: 0,
         rate: 90_000,
@@ -237,60 +247,64 @@ mod tests {
 
     #[test]
     fn an_offer_names_the_extensions_id() {
-        let extmap = |id: &str| format!("v=0\r\nm=video 9 X 96\r\na=extmap:1 urn:x\r\na=extmap:{id} {ACT_URI}\r\n");
+        let extmap =
+            |id: &str| format!("v=0\r\nm=video 9 X 96\r\na=extmap:1 urn:x\r\na=extmap:{id} {ABS_CAPTURE_TIME_URI}\r\n");
         for (offer, expect) in [
             (extmap("9"), Some(9)),
             (extmap("9/sendonly"), Some(9)),
             (extmap("0"), None),
             (extmap("300"), None),
-            (format!("a=extmap:4 {ACT_URI}x\r\n"), None),
+            (format!("a=extmap:4 {ABS_CAPTURE_TIME_URI}x\r\n"), None),
             (String::new(), None),
         ] {
-            assert_eq!(act_id(&offer), expect, "{offer}");
+            assert_eq!(capture_time_extension_id(&offer), expect, "{offer}");
         }
     }
 
     #[test]
     fn legs_add_up_from_node_to_node_and_are_told_four_times_a_second() {
-        let origin = Capture::default();
-        assert_eq!((origin.due(0), origin.legs()), (None, vec![]));
-        origin.is(LINE, &[]);
-        origin.picture(90_000, 1_005_000);
+        let origin = CaptureTiming::default();
+        assert_eq!((origin.due_update(0), origin.delays_us()), (None, vec![]));
+        origin.set(MAPPING, &[]);
+        origin.frame_completed(90_000, 1_005_000);
         // A frame that is replayed a minute later.
-        origin.picture(90_000, 61_000_000);
-        let (line, legs) = origin.due(10).unwrap();
-        assert_eq!((line, &legs[..]), (LINE, &[5_000][..]));
-        assert_eq!((origin.due(259), origin.due(260)), (None, Some((LINE, legs.clone()))));
-        let relay = Capture::default();
-        relay.is(line.moved(7), &legs);
-        relay.picture(90_000, 1_045_007);
-        assert_eq!(relay.legs(), [5_000, 45_000]);
+        origin.frame_completed(90_000, 61_000_000);
+        let (mapping, delays) = origin.due_update(10).unwrap();
+        assert_eq!((mapping, &delays[..]), (MAPPING, &[5_000][..]));
+        assert_eq!(
+            (origin.due_update(259), origin.due_update(260)),
+            (None, Some((MAPPING, delays.clone())))
+        );
+        let relay = CaptureTiming::default();
+        relay.set(mapping.moved(7), &delays);
+        relay.frame_completed(90_000, 1_045_007);
+        assert_eq!(relay.delays_us(), [5_000, 45_000]);
     }
 
     #[test]
     fn a_parents_line_is_moved_into_our_clock() {
-        let clocks = Clocks::default();
-        assert_eq!(clocks.ours(7, LINE), None);
-        clocks.answered(7, (100, 5_000 + 110, 120));
-        assert_eq!(clocks.ours(7, LINE.moved(5_000)), Some(LINE));
+        let clocks = ParentClocks::default();
+        assert_eq!(clocks.to_local(7, MAPPING), None);
+        clocks.add_sample(7, (100, 5_000 + 110, 120));
+        assert_eq!(clocks.to_local(7, MAPPING.moved(5_000)), Some(MAPPING));
     }
 
     #[test]
     fn a_viewer_is_told_in_its_own_rtp_times() {
-        let clock = Clock(Instant::now());
+        let clock = MediaClock(Instant::now());
         let track = Arc::new(Track::new(0, Codec::Vp8, String::new(), 64, 0));
-        let place = Place::default();
-        place.is(&track, 1_000);
-        assert_eq!(place.captured(clock), None);
-        track.capture.is(LINE, &[]);
-        let before = LINE.rtp(clock.us());
-        let told = place.captured(clock).unwrap();
-        let after = LINE.rtp(clock.us());
+        let timeline = ViewerTimeline::default();
+        timeline.set(&track, 1_000);
+        assert_eq!(timeline.captured(clock), None);
+        track.capture.set(MAPPING, &[]);
+        let before = MAPPING.rtp(clock.us());
+        let info = timeline.captured(clock).unwrap();
+        let after = MAPPING.rtp(clock.us());
         assert!(
-            (before..=after).contains(&(told.rtp - 1_000)),
-            "{before} {told:?} {after}"
+            (before..=after).contains(&(info.rtp - 1_000)),
+            "{before} {info:?} {after}"
         );
         drop(track);
-        assert_eq!(place.captured(clock), None, "a stream that is over");
+        assert_eq!(timeline.captured(clock), None, "a stream that is over");
     }
 }

@@ -14,37 +14,37 @@
 use std::collections::VecDeque;
 
 /// Number of ended stream ids to remember. No node still offers an older one.
-const OVER_MAX: usize = 16;
+const ENDED_MAX: usize = 16;
 
 /// The current and recently ended streams, according to the auction.
 #[derive(Debug, Default)]
-pub(crate) struct Fence {
+pub(crate) struct StreamFence {
     current: Option<String>,
-    over: VecDeque<String>,
+    ended: VecDeque<String>,
 }
 
-impl Fence {
+impl StreamFence {
     /// Makes `stream` the current one, and ends its predecessor.
-    pub(crate) fn up(&mut self, stream: &str) {
+    pub(crate) fn set_current(&mut self, stream: &str) {
         if self.current.as_deref() == Some(stream) {
             return;
         }
-        self.over.retain(|over| over != stream);
+        self.ended.retain(|ended| ended != stream);
         let before = self.current.replace(stream.into());
-        self.over.extend(before);
-        let excess = self.over.len().saturating_sub(OVER_MAX);
-        self.over.drain(..excess);
+        self.ended.extend(before);
+        let excess = self.ended.len().saturating_sub(ENDED_MAX);
+        self.ended.drain(..excess);
     }
 
     /// Ends the current stream.
-    pub(crate) fn down(&mut self) {
+    pub(crate) fn end_current(&mut self) {
         let before = self.current.take();
-        self.over.extend(before);
+        self.ended.extend(before);
     }
 
     /// Whether `stream` was replaced or ended.
-    pub(crate) fn is_over(&self, stream: &str) -> bool {
-        self.over.iter().any(|over| over == stream)
+    pub(crate) fn has_ended(&self, stream: &str) -> bool {
+        self.ended.iter().any(|ended| ended == stream)
     }
 }
 
@@ -54,27 +54,27 @@ mod tests {
 
     #[test]
     fn only_what_was_named_and_replaced_is_over() {
-        let mut fence = Fence::default();
-        let over = |fence: &Fence| ["s1", "s2", "s3"].map(|s| fence.is_over(s));
-        assert_eq!(over(&fence), [false; 3]);
-        fence.up("s1");
-        fence.up("s1");
-        assert_eq!(over(&fence), [false; 3]);
-        fence.up("s2");
-        assert_eq!(over(&fence), [true, false, false]);
-        fence.down();
-        assert_eq!(over(&fence), [true, true, false]);
-        fence.up("s1");
-        assert_eq!(over(&fence), [false, true, false], "the auction's last word counts");
+        let mut fence = StreamFence::default();
+        let ended = |fence: &StreamFence| ["s1", "s2", "s3"].map(|s| fence.has_ended(s));
+        assert_eq!(ended(&fence), [false; 3]);
+        fence.set_current("s1");
+        fence.set_current("s1");
+        assert_eq!(ended(&fence), [false; 3]);
+        fence.set_current("s2");
+        assert_eq!(ended(&fence), [true, false, false]);
+        fence.end_current();
+        assert_eq!(ended(&fence), [true, true, false]);
+        fence.set_current("s1");
+        assert_eq!(ended(&fence), [false, true, false], "the auction's last word counts");
     }
 
     #[test]
     fn few_names_are_remembered() {
-        let mut fence = Fence::default();
+        let mut fence = StreamFence::default();
         for n in 0..100 {
-            fence.up(&n.to_string());
-            fence.down();
+            fence.set_current(&n.to_string());
+            fence.end_current();
         }
-        assert!(fence.over.len() <= OVER_MAX + 1 && fence.is_over("99") && !fence.is_over("0"));
+        assert!(fence.ended.len() <= ENDED_MAX + 1 && fence.has_ended("99") && !fence.has_ended("0"));
     }
 }

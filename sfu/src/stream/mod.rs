@@ -16,8 +16,8 @@ mod resolution;
 
 use crate::metrics;
 use crate::record::tap::Tap;
-use crate::stream::capture_time::Capture;
-use crate::stream::fence::Fence;
+use crate::stream::capture_time::CaptureTiming;
+use crate::stream::fence::StreamFence;
 use crate::stream::resolution;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
@@ -40,9 +40,9 @@ use tokio_util::sync::CancellationToken;
 
 /// Monotonic time since the SFU started. All times passed to `forward` come from this clock.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Clock(pub(crate) Instant);
+pub(crate) struct MediaClock(pub(crate) Instant);
 
-impl Clock {
+impl MediaClock {
     pub(crate) fn ms(self) -> u64 {
         self.0.elapsed().as_millis() as u64
     }
@@ -60,7 +60,7 @@ impl Clock {
 
 /// A received RTP packet with its parsed header and arrival time.
 #[derive(Debug)]
-pub(crate) struct Stored {
+pub(crate) struct StoredPacket {
     pub(crate) raw: Bytes,
     pub(crate) header: Header,
     pub(crate) at: Instant,
@@ -68,9 +68,9 @@ pub(crate) struct Stored {
 
 /// The part of a track that is behind its lock.
 pub(crate) struct TrackState {
-    pub(crate) ring: Ring<Arc<Stored>>,
-    pub(crate) group: Group,
-    gate: KeyframeGate,
+    pub(crate) ring: Ring<Arc<StoredPacket>>,
+    pub(crate) gop: Group,
+    throttle: KeyframeGate,
     meter: Meter,
 }
 
@@ -86,24 +86,24 @@ pub(crate) struct Track {
     /// Height of the latest keyframe. 0 if unknown.
     height: AtomicU16,
     /// Bits per second, as reported by the parent. 0 at the origin, or if the track is inactive.
-    told: AtomicU64,
+    parent_rate: AtomicU64,
     /// Local downtracks that receive this track or are switching to it.
-    followers: AtomicU64,
-    pub(crate) capture: Capture,
+    guards: AtomicU64,
+    pub(crate) capture: CaptureTiming,
     /// FEC encoder for children behind long, lossy links.
-    pub(crate) parity: Mutex<Parity>,
+    pub(crate) fec: Mutex<Parity>,
     pub(crate) packets: AtomicU64,
     pub(crate) frames: AtomicU64,
     pub(crate) lost: AtomicU64,
-    pub(crate) mended: AtomicU64,
+    pub(crate) fec_recovered: AtomicU64,
 }
 
 impl Track {
     pub(crate) fn new(number: u8, codec: Codec, fmtp: String, ring: usize, keyframe_gap_ms: u64) -> Track {
         let state = TrackState {
             ring: Ring::new(ring),
-            group: Group::default(),
-            gate: KeyframeGate::new(keyframe_gap_ms),
+            gop: Group::default(),
+            throttle: KeyframeGate::new(keyframe_gap_ms),
             meter: Meter::default(),
         };
         Track {
@@ -113,19 +113,19 @@ impl Track {
             layer: String::new(),
             state: Mutex::new(state),
             height: AtomicU16::new(0),
-            told: AtomicU64::new(0),
-            followers: AtomicU64::new(0),
-            capture: Capture::default(),
-            parity: Mutex::default(),
+            parent_rate: AtomicU64::new(0),
+            guards: AtomicU64::new(0),
+            capture: CaptureTiming::default(),
+            fec: Mutex::default(),
             packets: AtomicU64::new(0),
             frames: AtomicU64::new(0),
             lost: AtomicU64::new(0),
-            mended: AtomicU64::new(0),
+            fec_recovered: AtomicU64::new(0),
         }
     }
 
     /// Marks the track as the simulcast layer with this RID.
-    pub(crate) fn of_layer(self, layer: &str) -> Track {
+    pub(crate) fn with_layer(self, layer: &str) -> Track {
         Track {
             layer: layer.into(),
             ..self
@@ -133,70 +133,70 @@ impl Track {
     }
 
     /// The track's current bitrate, height and activity, for layer selection.
-    pub(crate) fn stands(&self, now: u64) -> Layer {
+    pub(crate) fn layer_status(&self, now: u64) -> Layer {
         let (rate, heard) = self.read(|state| (state.meter.rate(), state.meter.heard()));
-        let told = self.told.load(Ordering::Relaxed);
+        let parent_rate = self.parent_rate.load(Ordering::Relaxed);
         Layer {
             track: self.number,
-            rate: if told > 0 { told } else { rate },
+            rate: if parent_rate > 0 { parent_rate } else { rate },
             height: self.height.load(Ordering::Relaxed),
             // A layer that the parent has counts as active, even if this node is not subscribed to it.
-            heard: if told > 0 { now } else { heard },
+            heard: if parent_rate > 0 { now } else { heard },
         }
     }
 
     /// Stores the bitrate and height that the parent reports.
-    pub(crate) fn is_told(&self, rate: u64, height: u16) {
-        self.told.store(rate, Ordering::Relaxed);
+    pub(crate) fn set_parent_stats(&self, rate: u64, height: u16) {
+        self.parent_rate.store(rate, Ordering::Relaxed);
         if height > 0 {
             self.height.store(height, Ordering::Relaxed);
         }
     }
 
-    pub(crate) fn read<R>(&self, look: impl FnOnce(&TrackState) -> R) -> R {
-        look(&self.state.lock())
+    pub(crate) fn read<R>(&self, f: impl FnOnce(&TrackState) -> R) -> R {
+        f(&self.state.lock())
     }
 
     /// Clears the cache when a relay resubscribes to the track. The old packets are not contiguous with the new ones,
     /// so no viewer may start from them.
-    fn begin_anew(&self) {
+    fn clear_cache(&self) {
         let mut state = self.state.lock();
         state.ring.clear();
-        state.group = Group::default();
+        state.gop = Group::default();
     }
 
     /// Notes that the latest GOP has been requested from the parent.
-    pub(crate) fn ask_group(&self) {
+    pub(crate) fn on_gop_requested(&self) {
         if self.codec.is_video() {
-            self.state.lock().group.ask();
+            self.state.lock().gop.ask();
         }
     }
 
     /// Notes which packets the parent is sending in response (see `Group::comes`).
-    pub(crate) fn group_comes(&self, burst: Option<(u64, u64)>) {
-        self.state.lock().group.comes(burst);
+    pub(crate) fn on_gop_announced(&self, burst: Option<(u64, u64)>) {
+        self.state.lock().gop.comes(burst);
     }
 
     /// Where a new child relay starts in this track. `None` while this node is still waiting for the GOP itself.
-    pub(crate) fn beginning(&self, now: u64, age_max: u64) -> Option<Beginning> {
+    pub(crate) fn start_point(&self, now: u64, age_max: u64) -> Option<StartPoint> {
         let state = self.state.lock();
-        if state.group.is_coming() {
+        if state.gop.is_coming() {
             return None;
         }
         let newest = state.ring.newest()?;
-        let start = state.group.replay_from(now, age_max, state.ring.oldest());
-        Some(Beginning {
+        let start = state.gop.replay_from(now, age_max, state.ring.oldest());
+        Some(StartPoint {
             first: start.unwrap_or(newest + 1),
             newest,
             age: start
-                .and(state.group.since())
+                .and(state.gop.since())
                 .map_or(0, |since| now.saturating_sub(since)),
         })
     }
 
     /// Caches a packet. Returns whether it was new (neither a duplicate nor too late), and whether a keyframe request
     /// is due.
-    fn insert(&self, sequence: u64, stored: Arc<Stored>, now: u64) -> (bool, bool) {
+    fn insert(&self, sequence: u64, stored: Arc<StoredPacket>, now: u64) -> (bool, bool) {
         let payload = &stored.raw[stored.header.payload.clone()];
         let keyframe = self.codec.is_video() && self.codec.starts_keyframe(payload);
         if keyframe && let Some((_, height)) = resolution::size(self.codec, payload) {
@@ -210,20 +210,20 @@ impl Track {
         }
         state.meter.packet(length, now);
         if keyframe {
-            state.group.keyframe(sequence, timestamp, now);
-            state.gate.arrived();
+            state.gop.keyframe(sequence, timestamp, now);
+            state.throttle.arrived();
         }
-        state.group.packet(sequence);
+        state.gop.packet(sequence);
         self.packets.fetch_add(1, Ordering::Relaxed);
         self.frames
             .fetch_add(u64::from(marker && self.codec.is_video()), Ordering::Relaxed);
-        (true, state.gate.due(now))
+        (true, state.throttle.due(now))
     }
 }
 
 /// The range of cached packets that a new child relay starts with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Beginning {
+pub(crate) struct StartPoint {
     /// Start of the latest GOP, or the next packet to arrive if there is no recent GOP.
     pub(crate) first: u64,
     pub(crate) newest: u64,
@@ -232,24 +232,24 @@ pub(crate) struct Beginning {
 }
 
 /// Counts a local viewer's interest in a track. A relay stays subscribed to the track while any guard exists.
-pub(crate) struct Followed {
-    stage: Arc<Stage>,
+pub(crate) struct TrackGuard {
+    hub: Arc<StreamHub>,
     pub(crate) track: Arc<Track>,
 }
 
-impl Followed {
-    pub(crate) fn new(stage: &Arc<Stage>, track: &Arc<Track>) -> Followed {
-        if track.followers.fetch_add(1, Ordering::AcqRel) == 0 {
-            stage.choose();
+impl TrackGuard {
+    pub(crate) fn new(hub: &Arc<StreamHub>, track: &Arc<Track>) -> TrackGuard {
+        if track.guards.fetch_add(1, Ordering::AcqRel) == 0 {
+            hub.update_wanted_tracks();
         }
-        Followed {
-            stage: stage.clone(),
+        TrackGuard {
+            hub: hub.clone(),
             track: track.clone(),
         }
     }
 }
 
-impl Deref for Followed {
+impl Deref for TrackGuard {
     type Target = Arc<Track>;
 
     fn deref(&self) -> &Arc<Track> {
@@ -257,22 +257,22 @@ impl Deref for Followed {
     }
 }
 
-impl Drop for Followed {
+impl Drop for TrackGuard {
     fn drop(&mut self) {
-        if self.track.followers.fetch_sub(1, Ordering::AcqRel) == 1 {
-            self.stage.choose();
+        if self.track.guards.fetch_sub(1, Ordering::AcqRel) == 1 {
+            self.hub.update_wanted_tracks();
         }
     }
 }
 
 /// Sends keyframe requests upstream, to the publisher or the parent relay.
-pub(crate) trait Source: Send + Sync {
+pub(crate) trait KeyframeSource: Send + Sync {
     /// Requests a keyframe. The caller has already coalesced and throttled the requests.
-    fn keyframe(&self, track: u8);
+    fn request_keyframe(&self, track: u8);
 }
 
 /// One publication, from its first packet until its publisher leaves.
-pub(crate) struct Live {
+pub(crate) struct LiveStream {
     pub(crate) id: String,
     /// Identifies the stream in trunk frames.
     pub(crate) number: u64,
@@ -281,12 +281,12 @@ pub(crate) struct Live {
     pub(crate) origin: bool,
     /// Grows as tracks appear, and never shrinks.
     pub(crate) tracks: ArcSwap<Vec<Arc<Track>>>,
-    pub(crate) source: Box<dyn Source>,
+    pub(crate) source: Box<dyn KeyframeSource>,
     /// Set if this node records the stream.
     pub(crate) tap: OnceLock<Tap>,
 }
 
-impl Live {
+impl LiveStream {
     pub(crate) fn track(&self, number: u8) -> Option<Arc<Track>> {
         self.tracks.load().iter().find(|t| t.number == number).cloned()
     }
@@ -299,7 +299,7 @@ impl Live {
     pub(crate) fn layers(&self, now: u64) -> Vec<Layer> {
         let tracks = self.tracks.load();
         let named = tracks.iter().filter(|track| !track.layer.is_empty());
-        let mut layers: Vec<Layer> = named.map(|track| track.stands(now)).collect();
+        let mut layers: Vec<Layer> = named.map(|track| track.layer_status(now)).collect();
         layers::sort(&mut layers);
         layers
     }
@@ -310,7 +310,7 @@ impl Live {
         let lowest = self.layers(now).first().map(|layer| layer.track);
         let tracks = self.tracks.load();
         let needed = tracks.iter().filter(|track| {
-            let followed = track.followers.load(Ordering::Acquire) > 0;
+            let followed = track.guards.load(Ordering::Acquire) > 0;
             track.layer.is_empty() || followed || Some(track.number) == lowest
         });
         needed.fold(Tracks::NONE, |all, track| all.with(track.number))
@@ -330,26 +330,26 @@ impl Live {
 
 /// Why a worker is woken. A higher value supersedes a pending lower one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Call {
+pub(crate) enum Wakeup {
     /// Part of a video frame has arrived. The worker waits briefly for the rest, to send it in one batch.
-    Begun = 1,
+    FrameStarted = 1,
     /// A frame is complete, audio has arrived, or the stream has changed.
-    Due = 2,
+    Immediate = 2,
 }
 
 /// Wakes one worker. Returns false if its queue is full.
-pub(crate) struct LaneHook {
-    pub(crate) call: Box<dyn Fn(&Arc<Stage>, Call) -> bool + Send + Sync>,
+pub(crate) struct WorkerWaker {
+    pub(crate) wake: Box<dyn Fn(&Arc<StreamHub>, Wakeup) -> bool + Send + Sync>,
 }
 
 /// Forwards packets to child relays.
-pub(crate) trait Children: Send + Sync {
-    fn media(&self, nodes: &[u64], live: &Live, track: u8, sequence: u64, stored: &Arc<Stored>);
+pub(crate) trait RelaySink: Send + Sync {
+    fn forward(&self, nodes: &[u64], live: &LiveStream, track: u8, sequence: u64, stored: &Arc<StoredPacket>);
 }
 
 /// The part of a hub's state that other tasks watch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct News {
+pub(crate) struct HubStatus {
     /// Id and track count of the live stream.
     pub(crate) live: Option<(String, usize)>,
     /// The origin node, according to the auction.
@@ -363,34 +363,34 @@ pub(crate) struct News {
 }
 
 /// One auction's stream on this node. It outlives individual publications.
-pub(crate) struct Stage {
+pub(crate) struct StreamHub {
     pub(crate) auction: String,
-    pub(crate) live: ArcSwapOption<Live>,
+    pub(crate) live: ArcSwapOption<LiveStream>,
     pub(crate) demand: Mutex<Demand>,
     /// Per worker: its pending `Wakeup` (0 for none) and its number of viewers of this hub.
-    called: Vec<(AtomicU8, AtomicU64)>,
-    lanes: Arc<Vec<LaneHook>>,
-    children: Arc<dyn Children>,
+    pending: Vec<(AtomicU8, AtomicU64)>,
+    workers: Arc<Vec<WorkerWaker>>,
+    children: Arc<dyn RelaySink>,
     /// The tracks that each child relay subscribes to.
-    wants: Mutex<Wants>,
+    child_tracks: Mutex<Wants>,
     /// Child nodes indexed by track number: a lock-free snapshot for the packet path.
-    below: ArcSwap<Vec<Vec<u64>>>,
-    pub(crate) news: watch::Sender<News>,
+    children_by_track: ArcSwap<Vec<Vec<u64>>>,
+    pub(crate) status: watch::Sender<HubStatus>,
     /// The local publisher of the live stream.
-    pub(crate) publisher: Mutex<Option<Publishing>>,
+    pub(crate) publisher: Mutex<Option<PublisherHandle>>,
     /// Publishers that are connecting or connected. They keep the hub from being removed.
     pub(crate) pins: AtomicU64,
     /// The parent whose packets this node accepts, if the stream is relayed.
-    pub(crate) feeder: watch::Sender<Option<u64>>,
-    pub(crate) fence: Mutex<Fence>,
+    pub(crate) parent: watch::Sender<Option<u64>>,
+    pub(crate) fence: Mutex<StreamFence>,
     /// Stops the hub's upstream task.
     pub(crate) stop: CancellationToken,
     pub(crate) replay_age_ms: u64,
-    clock: Clock,
+    clock: MediaClock,
 }
 
 /// Identifies and stops a hub's local publisher.
-pub(crate) struct Publishing {
+pub(crate) struct PublisherHandle {
     pub(crate) session: String,
     pub(crate) stop: CancellationToken,
     /// Whether the auction has named this node as the origin. After that, a different origin means that the seller
@@ -398,45 +398,45 @@ pub(crate) struct Publishing {
     pub(crate) confirmed: bool,
 }
 
-impl Stage {
+impl StreamHub {
     pub(crate) fn new(
         auction: &str,
-        lanes: Arc<Vec<LaneHook>>,
-        children: Arc<dyn Children>,
-        clock: Clock,
+        workers: Arc<Vec<WorkerWaker>>,
+        children: Arc<dyn RelaySink>,
+        clock: MediaClock,
         replay_age: Duration,
-    ) -> Arc<Stage> {
-        Arc::new(Stage {
+    ) -> Arc<StreamHub> {
+        Arc::new(StreamHub {
             publisher: Mutex::new(None),
             pins: AtomicU64::new(0),
-            feeder: watch::channel(None).0,
+            parent: watch::channel(None).0,
             fence: Mutex::default(),
             stop: CancellationToken::new(),
             replay_age_ms: replay_age.as_millis() as u64,
             auction: auction.into(),
             live: ArcSwapOption::empty(),
             demand: Mutex::new(Demand::default()),
-            called: lanes.iter().map(|_| Default::default()).collect(),
-            lanes,
+            pending: workers.iter().map(|_| Default::default()).collect(),
+            workers,
             children,
-            wants: Mutex::default(),
-            below: ArcSwap::default(),
-            news: watch::channel(News::default()).0,
+            child_tracks: Mutex::default(),
+            children_by_track: ArcSwap::default(),
+            status: watch::channel(HubStatus::default()).0,
             clock,
         })
     }
 
     /// Caches an incoming packet and fans it out to the recorder, child relays and workers.
-    pub(crate) fn push(self: &Arc<Stage>, live: &Arc<Live>, track: &Track, sequence: u64, raw: Bytes) {
+    pub(crate) fn push(self: &Arc<StreamHub>, live: &Arc<LiveStream>, track: &Track, sequence: u64, raw: Bytes) {
         let Ok(header) = Header::parse(&raw) else {
             metrics::dropped("malformed");
             return;
         };
         let at = Instant::now();
-        let stored = Arc::new(Stored { raw, header, at });
-        let (fresh, ask) = track.insert(sequence, stored.clone(), self.clock.ms());
-        if ask {
-            live.source.keyframe(track.number);
+        let stored = Arc::new(StoredPacket { raw, header, at });
+        let (fresh, should_request) = track.insert(sequence, stored.clone(), self.clock.ms());
+        if should_request {
+            live.source.request_keyframe(track.number);
         }
         if !fresh {
             return;
@@ -449,36 +449,43 @@ impl Stage {
                 .capture
                 .picture(stored.header.timestamp, self.clock.us_at(stored.at));
         }
-        let below = self.below.load();
-        if let Some(nodes) = below.get(usize::from(track.number)).filter(|nodes| !nodes.is_empty()) {
-            self.children.media(nodes, live, track.number, sequence, &stored);
+        let children_by_track = self.children_by_track.load();
+        if let Some(nodes) = children_by_track
+            .get(usize::from(track.number))
+            .filter(|nodes| !nodes.is_empty())
+        {
+            self.children.forward(nodes, live, track.number, sequence, &stored);
         }
-        let begun = track.codec.is_video() && !stored.header.marker;
-        self.call(if begun { Call::Begun } else { Call::Due });
+        let is_partial_frame = track.codec.is_video() && !stored.header.marker;
+        self.wake_workers(if is_partial_frame {
+            Wakeup::FrameStarted
+        } else {
+            Wakeup::Immediate
+        });
     }
 
     /// Wakes each worker that has viewers of this hub, unless an equal or stronger wakeup is pending.
-    fn call(self: &Arc<Stage>, call: Call) {
-        for (hook, (called, viewers)) in self.lanes.iter().zip(&self.called) {
+    fn wake_workers(self: &Arc<StreamHub>, wakeup: Wakeup) {
+        for (waker, (pending, viewers)) in self.workers.iter().zip(&self.pending) {
             let needed =
-                viewers.load(Ordering::Relaxed) > 0 && called.fetch_max(call as u8, Ordering::AcqRel) < call as u8;
-            if needed && !(hook.call)(self, call) {
+                viewers.load(Ordering::Relaxed) > 0 && pending.fetch_max(wakeup as u8, Ordering::AcqRel) < wakeup as u8;
+            if needed && !(waker.wake)(self, wakeup) {
                 // The worker's queue is full. The next packet retries.
-                called.store(0, Ordering::Release);
+                pending.store(0, Ordering::Release);
             }
         }
     }
 
     /// Clears a worker's pending wakeup, so that the next packet wakes it again.
-    pub(crate) fn comes(&self, lane: usize) {
-        if let Some((called, _)) = self.called.get(lane) {
-            called.store(0, Ordering::Release);
+    pub(crate) fn clear_wakeup(&self, worker: usize) {
+        if let Some((pending, _)) = self.pending.get(worker) {
+            pending.store(0, Ordering::Release);
         }
     }
 
-    pub(crate) fn lane_viewers(&self, lane: usize, came: bool) {
-        if let Some((_, viewers)) = self.called.get(lane) {
-            if came {
+    pub(crate) fn count_worker_viewer(&self, worker: usize, joined: bool) {
+        if let Some((_, viewers)) = self.pending.get(worker) {
+            if joined {
                 viewers.fetch_add(1, Ordering::Relaxed);
             } else {
                 viewers.fetch_sub(1, Ordering::Relaxed);
@@ -487,34 +494,34 @@ impl Stage {
     }
 
     /// Requests a keyframe for a viewer or child relay, subject to the track's throttle.
-    pub(crate) fn ask_keyframe(&self, live: &Live, track: &Track) {
-        let ask = track.codec.is_video() && {
+    pub(crate) fn request_keyframe(&self, live: &LiveStream, track: &Track) {
+        let should_request = track.codec.is_video() && {
             let mut state = track.state.lock();
             // A GOP in flight from the parent satisfies the request. If it never arrives, the throttle repeats the
             // request.
-            state.gate.ask(self.clock.ms()) && !state.group.is_coming()
+            state.throttle.ask(self.clock.ms()) && !state.gop.is_coming()
         };
-        if ask {
-            live.source.keyframe(track.number);
+        if should_request {
+            live.source.request_keyframe(track.number);
         }
     }
 
     /// Replaces or clears the live stream. Also call this after adding tracks to it.
-    pub(crate) fn set_live(self: &Arc<Stage>, live: Option<Arc<Live>>) {
+    pub(crate) fn set_live(self: &Arc<StreamHub>, live: Option<Arc<LiveStream>>) {
         let named = live.as_ref().map(|live| (live.id.clone(), live.tracks.load().len()));
         let id = |live: &Option<(String, usize)>| live.as_ref().map(|(id, _)| id.clone());
-        if id(&self.news.borrow().live) != id(&named) {
+        if id(&self.status.borrow().live) != id(&named) {
             self.demand(Demand::another_stream);
         }
         self.live.store(live);
-        self.news
-            .send_if_modified(|news| std::mem::replace(&mut news.live, named.clone()) != named);
-        self.choose();
-        self.call(Call::Due);
+        self.status
+            .send_if_modified(|status| std::mem::replace(&mut status.live, named.clone()) != named);
+        self.update_wanted_tracks();
+        self.wake_workers(Wakeup::Immediate);
     }
 
     /// Clears the live stream if it is still `id`. Returns whether it was.
-    pub(crate) fn clear_live(self: &Arc<Stage>, id: &str) -> bool {
+    pub(crate) fn clear_live(self: &Arc<StreamHub>, id: &str) -> bool {
         let current = self.live.load().as_ref().is_some_and(|live| live.id == id);
         if current {
             self.set_live(None);
@@ -527,41 +534,41 @@ impl Stage {
         let mut demand = self.demand.lock();
         let result = change(&mut demand);
         let nodes: Vec<u64> = demand.fed().collect();
-        let below = self.wants.lock().by_track(&nodes);
-        if **self.below.load() != below {
-            self.below.store(Arc::new(below));
+        let children_by_track = self.child_tracks.lock().by_track(&nodes);
+        if **self.children_by_track.load() != children_by_track {
+            self.children_by_track.store(Arc::new(children_by_track));
         }
         let wanted = demand.is_wanted();
         drop(demand);
-        self.news
-            .send_if_modified(|news| std::mem::replace(&mut news.wanted, wanted) != wanted);
-        self.choose();
+        self.status
+            .send_if_modified(|status| std::mem::replace(&mut status.wanted, wanted) != wanted);
+        self.update_wanted_tracks();
         result
     }
 
     /// Sets the tracks that a child relay subscribes to.
-    pub(crate) fn want(&self, node: u64, tracks: Tracks) {
+    pub(crate) fn set_child_tracks(&self, node: u64, tracks: Tracks) {
         let nodes: Vec<u64> = self.demand.lock().leased().collect();
-        self.wants.lock().want(node, tracks, &nodes);
+        self.child_tracks.lock().set_child_tracks(node, tracks, &nodes);
         self.demand(|_| {});
     }
 
-    pub(crate) fn wanted_by(&self, node: u64) -> Tracks {
-        self.wants.lock().of(node)
+    pub(crate) fn child_tracks_of(&self, node: u64) -> Tracks {
+        self.child_tracks.lock().of(node)
     }
 
     /// Recomputes the tracks needed by this node and its children, and notifies the upstream task.
-    pub(crate) fn choose(&self) {
+    pub(crate) fn update_wanted_tracks(&self) {
         let live = self.live.load();
         let here = live.as_ref().map_or(Tracks::ALL, |live| live.needed(self.clock.ms()));
         let nodes: Vec<u64> = self.demand.lock().leased().collect();
-        let tracks = here.and(self.wants.lock().together(&nodes));
-        self.news.send_if_modified(|news| {
-            let before = std::mem::replace(&mut news.tracks, tracks);
+        let tracks = here.and(self.child_tracks.lock().together(&nodes));
+        self.status.send_if_modified(|status| {
+            let before = std::mem::replace(&mut status.tracks, tracks);
             if let Some(relayed) = live.as_ref().filter(|live| !live.origin) {
                 let known = relayed.tracks.load();
                 let back = |track: &&Arc<Track>| tracks.has(track.number) && !before.has(track.number);
-                known.iter().filter(back).for_each(|track| track.begin_anew());
+                known.iter().filter(back).for_each(|track| track.clear_cache());
             }
             before != tracks
         });
@@ -569,8 +576,8 @@ impl Stage {
 
     /// Whether the hub has no publisher, stream, viewer or child, and can be removed.
     pub(crate) fn is_idle(&self) -> bool {
-        let news = self.news.borrow();
-        !news.local && !news.wanted && news.live.is_none() && self.pins.load(Ordering::Acquire) == 0
+        let status = self.status.borrow();
+        !status.local && !status.wanted && status.live.is_none() && self.pins.load(Ordering::Acquire) == 0
     }
 }
 

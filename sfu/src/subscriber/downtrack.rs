@@ -12,12 +12,12 @@
 //! ```
 
 use crate::metrics;
-use crate::net::send_batch::Outbox;
-use crate::signaling::subscriber_answer::LegTerms;
-use crate::stream::{Clock, Followed, Live, Stage, Stored, Track};
-use crate::subscriber::layer_allocator::Climb;
-use crate::subscriber::{Batches, Pumped};
-use crate::transport::{Outgoing, ViewerTransport};
+use crate::net::send_batch::SendBatch;
+use crate::signaling::subscriber_answer::NegotiatedMedia;
+use crate::stream::{LiveStream, MediaClock, StoredPacket, StreamHub, Track, TrackGuard};
+use crate::subscriber::layer_allocator::LayerAllocator;
+use crate::subscriber::{ReadCache, SendOutcome};
+use crate::transport::{OutgoingPacket, ViewerTransport};
 use forward::offsets::Offsets;
 use forward::pace::Pace;
 use forward::pictures::Pictures;
@@ -30,28 +30,28 @@ use std::time::{Duration, Instant};
 /// RTP timestamp step between replayed frames: 1 ms at 90 kHz.
 const REPLAY_STEP: u32 = 90;
 /// Maximum missing packets that a downtrack remembers.
-const HOLES_MAX: usize = 64;
+const MISSING_MAX: usize = 64;
 /// A layer switch uses the target's cached GOP, instead of waiting for a keyframe, if it is within these two limits.
-const SEAM_PACKETS: u64 = 64;
-const SEAM_AGE_MS: u64 = 1_000;
+const SWITCH_GOP_PACKETS_MAX: u64 = 64;
+const SWITCH_GOP_AGE_MAX_MS: u64 = 1_000;
 /// An upswitch requests a keyframe only if the last one is older than this. Otherwise a steady trickle of new viewers
 /// would cost the publisher a keyframe every second.
-const CLIMB_PATIENCE_MS: u64 = 3_000;
+const UPSWITCH_KEYFRAME_WAIT_MS: u64 = 3_000;
 /// How long a layer switch waits for the end of the current frame.
-const CUT_OFF: Duration = Duration::from_millis(100);
+const FRAME_END_TIMEOUT: Duration = Duration::from_millis(100);
 
-enum Place {
+enum Position {
     /// No track is bound.
     Unbound,
     /// Waiting for a keyframe (any packet, for audio) at or after this sequence number.
-    Waits(u64),
+    Waiting(u64),
     /// Forwarding. Holds the next sequence number to send.
-    Follows(u64),
+    Forwarding(u64),
 }
 
 /// The layer that a downtrack is switching to.
-struct Next {
-    track: Followed,
+struct TargetLayer {
+    track: TrackGuard,
     /// The keyframe must be at or after this sequence number.
     from: u64,
     /// Whether this is an upswitch.
@@ -59,52 +59,52 @@ struct Next {
 }
 
 /// The forwarding state of one track for one viewer.
-pub(crate) struct Leg {
-    pub(crate) terms: LegTerms,
+pub(crate) struct DownTrack {
+    pub(crate) negotiated: NegotiatedMedia,
     pub(crate) offsets: Offsets,
     pictures: Pictures,
-    track: Option<Followed>,
-    next: Option<Next>,
+    track: Option<TrackGuard>,
+    target: Option<TargetLayer>,
     payload_type: u8,
     /// Payload type of the RTX stream (RFC 4588), if negotiated, and its next extended sequence number.
-    again: Option<u8>,
-    again_next: u64,
-    pub(crate) resends: Resends,
-    place: Place,
+    rtx_payload_type: Option<u8>,
+    rtx_sequence: u64,
+    pub(crate) resend_limiter: Resends,
+    position: Position,
     pace: Pace,
-    holes: Vec<u64>,
+    missing: Vec<u64>,
     sent_at: Option<Instant>,
     /// Whether the last packet sent ended a frame.
-    whole: bool,
+    at_frame_end: bool,
     pub(crate) packets: u32,
     pub(crate) octets: u32,
 }
 
 /// The parts of a viewer that a downtrack needs in order to send.
-pub(crate) struct Wire<'a> {
+pub(crate) struct SendContext<'a> {
     pub(crate) transport: &'a mut dyn ViewerTransport,
-    pub(crate) climb: &'a mut Climb,
-    pub(crate) out: &'a mut Outbox,
-    pub(crate) clock: Clock,
+    pub(crate) allocator: &'a mut LayerAllocator,
+    pub(crate) out: &'a mut SendBatch,
+    pub(crate) clock: MediaClock,
 }
 
-impl Leg {
-    pub(crate) fn new(terms: LegTerms) -> Leg {
-        Leg {
-            terms,
+impl DownTrack {
+    pub(crate) fn new(negotiated: NegotiatedMedia) -> DownTrack {
+        DownTrack {
+            negotiated,
             offsets: Offsets::starting_at(rand::random()),
             pictures: Pictures::default(),
             track: None,
-            next: None,
+            target: None,
             payload_type: 0,
-            again: None,
-            again_next: u64::from(rand::random::<u16>()),
-            resends: Resends::default(),
-            place: Place::Unbound,
+            rtx_payload_type: None,
+            rtx_sequence: u64::from(rand::random::<u16>()),
+            resend_limiter: Resends::default(),
+            position: Position::Unbound,
             pace: Pace::default(),
-            holes: Vec::new(),
+            missing: Vec::new(),
             sent_at: None,
-            whole: true,
+            at_frame_end: true,
             packets: 0,
             octets: 0,
         }
@@ -116,58 +116,58 @@ impl Leg {
     }
 
     /// The track to request a keyframe for: the target layer during a switch, otherwise the current one.
-    pub(crate) fn needs(&self) -> Option<&Arc<Track>> {
-        self.next.as_ref().map(|next| &next.track.track).or(self.track())
+    pub(crate) fn keyframe_track(&self) -> Option<&Arc<Track>> {
+        self.target.as_ref().map(|next| &next.track.track).or(self.track())
     }
 
     /// Whether a switch to a lower layer is pending.
-    pub(crate) fn sinks(&self) -> bool {
-        self.next.as_ref().is_some_and(|next| !next.higher)
+    pub(crate) fn is_switching_down(&self) -> bool {
+        self.target.as_ref().is_some_and(|next| !next.higher)
     }
 
-    pub(crate) fn is_following(&self) -> bool {
-        matches!(self.place, Place::Follows(_))
+    pub(crate) fn is_forwarding(&self) -> bool {
+        matches!(self.position, Position::Forwarding(_))
     }
 
     /// Detaches from a stream that has ended.
     pub(crate) fn unbind(&mut self) {
-        (self.track, self.next, self.place) = (None, None, Place::Unbound);
+        (self.track, self.target, self.position) = (None, None, Position::Unbound);
     }
 
     /// Attaches to a track. Returns false if the viewer did not negotiate its codec.
-    pub(crate) fn bind(&mut self, stage: &Arc<Stage>, track: &Arc<Track>, clock: Clock) -> bool {
-        let Some((payload_type, again)) = self.terms.payload_types(track.codec, &track.fmtp) else {
+    pub(crate) fn bind(&mut self, hub: &Arc<StreamHub>, track: &Arc<Track>, clock: MediaClock) -> bool {
+        let Some((payload_type, rtx_payload_type)) = self.negotiated.payload_types(track.codec, &track.fmtp) else {
             return false;
         };
-        (self.payload_type, self.again) = (payload_type, again);
-        self.resends = Resends::default();
-        self.track = Some(Followed::new(stage, track));
-        self.next = None;
-        self.holes.clear();
-        let age_max = stage.replay_age_ms;
-        self.place = if track.codec.is_video() {
-            Place::Waits(track.read(
-                |state| match state.group.replay_from(clock.ms(), age_max, state.ring.oldest()) {
+        (self.payload_type, self.rtx_payload_type) = (payload_type, rtx_payload_type);
+        self.resend_limiter = Resends::default();
+        self.track = Some(TrackGuard::new(hub, track));
+        self.target = None;
+        self.missing.clear();
+        let age_max = hub.replay_age_ms;
+        self.position = if track.codec.is_video() {
+            Position::Waiting(track.read(|state| {
+                match state.gop.replay_from(clock.ms(), age_max, state.ring.oldest()) {
                     Some(start) => start,
                     None => state.ring.newest().map_or(0, |newest| newest + 1),
-                },
-            ))
+                }
+            }))
         } else {
-            Place::Waits(track.read(|state| state.ring.newest().unwrap_or(0)))
+            Position::Waiting(track.read(|state| state.ring.newest().unwrap_or(0)))
         };
         true
     }
 
     /// Starts forwarding if the packet that the downtrack is waiting for is in the ring.
     pub(crate) fn start(&mut self, now: Instant) {
-        let (Place::Waits(from), Some(track)) = (&self.place, &self.track) else {
+        let (Position::Waiting(from), Some(track)) = (&self.position, &self.track) else {
             return;
         };
         let from = *from;
         let begin = track.read(|state| {
             let newest = state.ring.newest()?;
             let start = if track.codec.is_video() {
-                state.group.start()?
+                state.gop.start()?
             } else {
                 from.max(state.ring.oldest())
             };
@@ -185,15 +185,15 @@ impl Leg {
         });
         if let Some((start, newest, first, plan)) = begin {
             self.pace = Pace::begin(newest);
-            let step = self.pause(track.codec.clock_rate(), now);
+            let step = self.splice_step(track.codec.clock_rate(), now);
             self.pictures.splice(track.codec, payload(&first));
             self.offsets.splice(start, first.header.timestamp, step, plan);
-            self.place = Place::Follows(start);
+            self.position = Position::Forwarding(start);
         }
     }
 
     /// The RTP timestamp step across a splice: the time since the last packet, and at least one frame at 30 fps.
-    fn pause(&self, clock_rate: u32, now: Instant) -> u32 {
+    fn splice_step(&self, clock_rate: u32, now: Instant) -> u32 {
         let pause = self
             .sent_at
             .map_or(0, |at| now.saturating_duration_since(at).as_millis() as u64);
@@ -201,42 +201,51 @@ impl Leg {
     }
 
     /// Schedules a switch to `track` at its next keyframe. `higher` marks an upswitch.
-    pub(crate) fn aim(&mut self, stage: &Arc<Stage>, live: &Live, track: &Arc<Track>, higher: bool, clock: Clock) {
-        if self.track().is_some_and(|held| Arc::ptr_eq(held, track)) {
-            self.next = None;
+    pub(crate) fn set_target(
+        &mut self,
+        hub: &Arc<StreamHub>,
+        live: &LiveStream,
+        track: &Arc<Track>,
+        higher: bool,
+        clock: MediaClock,
+    ) {
+        if self.track().is_some_and(|current| Arc::ptr_eq(current, track)) {
+            self.target = None;
             return;
         }
         let now = clock.ms();
-        if self.next.as_ref().is_none_or(|next| !Arc::ptr_eq(&next.track, track)) {
+        if self.target.as_ref().is_none_or(|next| !Arc::ptr_eq(&next.track, track)) {
             // Take the guard before reading the ring: resubscribing on a relay clears the track's stale packets.
-            let track = Followed::new(stage, track);
+            let track = TrackGuard::new(hub, track);
             let from = track.read(|state| {
                 let newest = state.ring.newest().map_or(0, |newest| newest + 1);
-                let fresh = state.group.replay_from(now, SEAM_AGE_MS, state.ring.oldest());
-                fresh.filter(|start| newest - start <= SEAM_PACKETS).unwrap_or(newest)
+                let fresh = state.gop.replay_from(now, SWITCH_GOP_AGE_MAX_MS, state.ring.oldest());
+                fresh
+                    .filter(|start| newest - start <= SWITCH_GOP_PACKETS_MAX)
+                    .unwrap_or(newest)
             });
-            self.next = Some(Next { track, from, higher });
+            self.target = Some(TargetLayer { track, from, higher });
         }
-        let recent = track.read(|state| state.group.replay_from(now, CLIMB_PATIENCE_MS, 0).is_some());
+        let recent = track.read(|state| state.gop.replay_from(now, UPSWITCH_KEYFRAME_WAIT_MS, 0).is_some());
         if !(higher && recent) {
-            stage.ask_keyframe(live, track);
+            hub.request_keyframe(live, track);
         }
     }
 
     /// Switches to the target layer if its keyframe has arrived. Returns whether it did.
     fn switch(&mut self, now: Instant) -> bool {
-        let late = self.sent_at.is_none_or(|at| now >= at + CUT_OFF);
-        let (Some(next), Some(held), true) = (&self.next, &self.track, self.whole || late) else {
+        let late = self.sent_at.is_none_or(|at| now >= at + FRAME_END_TIMEOUT);
+        let (Some(next), Some(current), true) = (&self.target, &self.track, self.at_frame_end || late) else {
             return false;
         };
         let begin = next.track.read(|state| {
-            let start = state.group.start().filter(|start| *start >= next.from)?;
+            let start = state.gop.start().filter(|start| *start >= next.from)?;
             let first = state.ring.get(start)?.clone();
             let newest = state.ring.newest()?;
             // Require the complete keyframe, or the video would freeze until the rest arrives.
-            let picture = (start..=newest).map_while(|n| state.ring.get(n));
-            let mut picture = picture.take_while(|packet| packet.header.timestamp == first.header.timestamp);
-            if !picture.any(|packet| packet.header.marker) {
+            let frame = (start..=newest).map_while(|n| state.ring.get(n));
+            let mut frame = frame.take_while(|packet| packet.header.timestamp == first.header.timestamp);
+            if !frame.any(|packet| packet.header.marker) {
                 return None;
             }
             let times = (start..=newest).filter_map(|n| state.ring.get(n).map(|p| (n, p.header.timestamp)));
@@ -248,95 +257,110 @@ impl Leg {
         self.pace = Pace::begin(newest);
         let timestamp = first.header.timestamp;
         // Both layers map to the publisher's clock, which gives the timestamp offset between them.
-        let shift = held.capture.line().zip(next.track.capture.line()).map(|(old, new)| {
-            let same = old.rtp(new.at(timestamp));
-            self.offsets.timestamp(same).wrapping_sub(timestamp)
-        });
-        let kept = self.is_following()
+        let shift = current
+            .capture
+            .mapping()
+            .zip(next.track.capture.mapping())
+            .map(|(old, new)| {
+                let same = old.rtp(new.at(timestamp));
+                self.offsets.timestamp(same).wrapping_sub(timestamp)
+            });
+        let kept = self.is_forwarding()
             && shift.is_some_and(|shift| self.offsets.switch(start, timestamp, shift, plan.clone()));
         if !kept {
-            let step = self.pause(next.track.codec.clock_rate(), now);
+            let step = self.splice_step(next.track.codec.clock_rate(), now);
             self.offsets.splice(start, timestamp, step, plan);
         }
         self.pictures.splice(next.track.codec, payload(&first));
-        self.resends = Resends::default();
-        self.holes.clear();
-        self.place = Place::Follows(start);
-        self.track = self.next.take().map(|next| {
-            metrics::layer(next.higher);
+        self.resend_limiter = Resends::default();
+        self.missing.clear();
+        self.position = Position::Forwarding(start);
+        self.track = self.target.take().map(|next| {
+            metrics::layer_changed(next.higher);
             next.track
         });
         true
     }
 
     /// Sends new packets. Returns true if the downtrack needs a keyframe to continue.
-    pub(crate) fn pump(&mut self, batches: &mut Batches, wire: &mut Wire<'_>, pumped: &mut Pumped) -> bool {
-        let waited = !self.is_following();
+    pub(crate) fn send_pending(
+        &mut self,
+        reads: &mut ReadCache,
+        ctx: &mut SendContext<'_>,
+        outcome: &mut SendOutcome,
+    ) -> bool {
+        let waited = !self.is_forwarding();
         self.start(Instant::now());
-        let lost = self.follow(batches, wire, pumped, waited);
-        if self.next.is_some() && self.switch(Instant::now()) {
-            wire.climb.landed(wire.clock);
-            return self.follow(batches, wire, pumped, true);
+        let lost = self.forward_packets(reads, ctx, outcome, waited);
+        if self.target.is_some() && self.switch(Instant::now()) {
+            ctx.allocator.on_switched(ctx.clock);
+            return self.forward_packets(reads, ctx, outcome, true);
         }
         lost
     }
 
-    fn follow(&mut self, batches: &mut Batches, wire: &mut Wire<'_>, pumped: &mut Pumped, waited: bool) -> bool {
-        let (Some(track), Place::Follows(cursor)) = (self.track().cloned(), &self.place) else {
+    fn forward_packets(
+        &mut self,
+        reads: &mut ReadCache,
+        ctx: &mut SendContext<'_>,
+        outcome: &mut SendOutcome,
+        waited: bool,
+    ) -> bool {
+        let (Some(track), Position::Forwarding(cursor)) = (self.track().cloned(), &self.position) else {
             return false;
         };
         let cursor = *cursor;
-        let batch = batches.gather(&track, cursor);
+        let batch = reads.gather(&track, cursor);
         if batch
             .packets
             .first()
-            .is_some_and(|(first, _)| *first > cursor + HOLES_MAX as u64)
+            .is_some_and(|(first, _)| *first > cursor + MISSING_MAX as u64)
         {
             // The ring overran the cursor, or the gap is too large. What follows cannot be decoded without a keyframe.
-            self.place = Place::Waits(batch.until);
+            self.position = Position::Waiting(batch.until);
             return true;
         }
-        self.fill_holes(&track, wire);
+        self.send_late_packets(&track, ctx);
         let was_past = self.pace.is_past(cursor);
-        let now = if was_past { wire.clock.ms() } else { 0 };
+        let now = if was_past { ctx.clock.ms() } else { 0 };
         let (mut next, mut end) = (cursor, batch.until);
         for (number, stored) in &batch.packets {
             if !self.pace.lets(*number, stored.raw.len(), now) {
-                (end, pumped.owes) = (*number, true);
+                (end, outcome.has_more) = (*number, true);
                 break;
             }
-            self.holes.extend(next..*number);
+            self.missing.extend(next..*number);
             next = number + 1;
-            pumped.sent += u64::from(self.send(&track, *number, stored, wire));
+            outcome.sent += u64::from(self.send(&track, *number, stored, ctx));
             // The publisher's padding-only probe packets may fall between two frames.
             if !stored.header.payload.is_empty() {
-                self.whole = stored.header.marker;
+                self.at_frame_end = stored.header.marker;
             }
         }
         // Replayed packets were cached on purpose, so they do not count towards residence time.
         if let (false, Some((_, first))) = (waited || was_past, batch.packets.first()) {
-            pumped.oldest = Some(pumped.oldest.map_or(first.at, |oldest| oldest.min(first.at)));
+            outcome.oldest = Some(outcome.oldest.map_or(first.at, |oldest| oldest.min(first.at)));
         }
-        let excess = self.holes.len().saturating_sub(HOLES_MAX);
-        self.holes.drain(..excess);
+        let excess = self.missing.len().saturating_sub(MISSING_MAX);
+        self.missing.drain(..excess);
         if !batch.packets.is_empty() {
             self.sent_at = Some(Instant::now());
         }
-        self.place = Place::Follows(end);
+        self.position = Position::Forwarding(end);
         false
     }
 
     /// Assigns a TWCC sequence number, but only for simulcast tracks with RTX. Without RTX, a retransmission reuses its
     /// SRTP index and must be byte-identical, because nonce reuse would leak the AES-GCM authentication key.
-    fn count(&self, track: &Track, bytes: usize, wire: &mut Wire<'_>) -> Option<(u8, u16)> {
+    fn twcc_sequence(&self, track: &Track, bytes: usize, ctx: &mut SendContext<'_>) -> Option<(u8, u16)> {
         let id = self
-            .terms
-            .counts
-            .filter(|_| self.again.is_some() && !track.layer.is_empty())?;
-        Some((id, wire.climb.sends(bytes, wire.clock)))
+            .negotiated
+            .twcc_id
+            .filter(|_| self.rtx_payload_type.is_some() && !track.layer.is_empty())?;
+        Some((id, ctx.allocator.on_packet_sent(bytes, ctx.clock)))
     }
 
-    fn send(&mut self, track: &Track, number: u64, stored: &Stored, wire: &mut Wire<'_>) -> bool {
+    fn send(&mut self, track: &Track, number: u64, stored: &StoredPacket, ctx: &mut SendContext<'_>) -> bool {
         let Some((index, timestamp)) = self.offsets.place(number, stored.header.timestamp) else {
             return false;
         };
@@ -344,18 +368,18 @@ impl Leg {
             payload_type: self.payload_type,
             sequence: index as u16,
             timestamp,
-            ssrc: self.terms.ssrc,
-            transport: self.count(track, stored.raw.len(), wire),
+            ssrc: self.negotiated.ssrc,
+            transport: self.twcc_sequence(track, stored.raw.len(), ctx),
         };
-        let packet = Outgoing {
+        let packet = OutgoingPacket {
             stored,
             stamp,
             index,
-            again: None,
+            rtx_sequence: None,
             codec: track.codec,
             pictures: self.pictures.place(track.codec, payload(stored)),
         };
-        let sent = wire.transport.send_rtp(packet, wire.out);
+        let sent = ctx.transport.send_rtp(packet, ctx.out);
         if sent {
             self.packets = self.packets.wrapping_add(1);
             self.octets = self.octets.wrapping_add(stored.header.payload.len() as u32);
@@ -364,36 +388,44 @@ impl Leg {
     }
 
     /// Retransmits a packet, on the RTX stream if one was negotiated.
-    pub(crate) fn send_again(&mut self, track: &Track, number: u64, stored: &Stored, wire: &mut Wire<'_>) -> bool {
-        let Some(payload_type) = self.again else {
-            return self.send(track, number, stored, wire);
+    pub(crate) fn retransmit(
+        &mut self,
+        track: &Track,
+        number: u64,
+        stored: &StoredPacket,
+        ctx: &mut SendContext<'_>,
+    ) -> bool {
+        let Some(payload_type) = self.rtx_payload_type else {
+            return self.send(track, number, stored, ctx);
         };
         let Some((first, timestamp)) = self.offsets.place(number, stored.header.timestamp) else {
             return false;
         };
-        let index = self.again_next;
-        self.again_next += 1;
+        let index = self.rtx_sequence;
+        self.rtx_sequence += 1;
         let stamp = Stamp {
             payload_type,
             sequence: index as u16,
             timestamp,
-            ssrc: self.terms.again,
-            transport: self.count(track, stored.raw.len(), wire),
+            ssrc: self.negotiated.rtx_ssrc,
+            transport: self.twcc_sequence(track, stored.raw.len(), ctx),
         };
-        let packet = Outgoing {
+        let packet = OutgoingPacket {
             stored,
             stamp,
             index,
-            again: Some(first as u16),
+            rtx_sequence: Some(first as u16),
             codec: track.codec,
             pictures: self.pictures.place(track.codec, payload(stored)),
         };
-        wire.transport.send_rtp(packet, wire.out)
+        ctx.transport.send_rtp(packet, ctx.out)
     }
 
     /// During a bandwidth probe, sends duplicate packets on the RTX stream until the probe's rate is reached.
-    pub(crate) fn pad(&mut self, wire: &mut Wire<'_>) {
-        let (Some(track), Place::Follows(cursor), Some(_)) = (self.track().cloned(), &self.place, self.again) else {
+    pub(crate) fn pad(&mut self, ctx: &mut SendContext<'_>) {
+        let (Some(track), Position::Forwarding(cursor), Some(_)) =
+            (self.track().cloned(), &self.position, self.rtx_payload_type)
+        else {
             return;
         };
         // Without simulcast no packet reduces the probe's budget, so a probe left over from the previous stream would
@@ -402,39 +434,40 @@ impl Leg {
             return;
         }
         let newest = cursor.saturating_sub(1);
-        while let Some(room) = wire.climb.owes(wire.clock) {
+        while let Some(budget) = ctx.allocator.probe_budget(ctx.clock) {
             // Use the largest recent packet, since a frame's last one is short.
             let found = track.read(|state| {
-                let few = (newest.saturating_sub(8)..=newest).filter_map(|n| state.ring.get(n).map(|p| (n, p.clone())));
-                few.max_by_key(|(_, stored)| stored.raw.len())
+                let recent =
+                    (newest.saturating_sub(8)..=newest).filter_map(|n| state.ring.get(n).map(|p| (n, p.clone())));
+                recent.max_by_key(|(_, stored)| stored.raw.len())
             });
-            let Some((number, stored)) = found.filter(|(_, stored)| stored.raw.len() <= room) else {
+            let Some((number, stored)) = found.filter(|(_, stored)| stored.raw.len() <= budget) else {
                 return;
             };
-            if !self.send_again(&track, number, &stored, wire) {
+            if !self.retransmit(&track, number, &stored, ctx) {
                 return;
             }
         }
     }
 
     /// Sends skipped packets that have since arrived.
-    fn fill_holes(&mut self, track: &Track, wire: &mut Wire<'_>) {
-        if self.holes.is_empty() {
+    fn send_late_packets(&mut self, track: &Track, ctx: &mut SendContext<'_>) {
+        if self.missing.is_empty() {
             return;
         }
-        let filled: Vec<(u64, Arc<Stored>)> = track.read(|state| {
-            self.holes
+        let filled: Vec<(u64, Arc<StoredPacket>)> = track.read(|state| {
+            self.missing
                 .iter()
-                .filter_map(|hole| state.ring.get(*hole).map(|packet| (*hole, packet.clone())))
+                .filter_map(|gap| state.ring.get(*gap).map(|packet| (*gap, packet.clone())))
                 .collect()
         });
         for (number, stored) in filled {
-            self.holes.retain(|hole| *hole != number);
-            self.send(track, number, &stored, wire);
+            self.missing.retain(|gap| *gap != number);
+            self.send(track, number, &stored, ctx);
         }
     }
 }
 
-fn payload(stored: &Stored) -> &[u8] {
+fn payload(stored: &StoredPacket) -> &[u8] {
     stored.raw.get(stored.header.payload.clone()).unwrap_or(&[])
 }

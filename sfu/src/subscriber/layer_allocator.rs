@@ -3,17 +3,17 @@
 //! The algorithms are in `forward::bandwidth` and `forward::layers`. This file connects them and paces bandwidth
 //! probes.
 
-use crate::stream::{Clock, Live};
+use crate::stream::{LiveStream, MediaClock};
 use forward::bandwidth::{Bandwidth, Sight};
 use forward::feedback::Feedback;
 use forward::layers::{Ladder, Layer, Wish};
 
 /// Limits of the probe's token bucket, as fractions of a second at the probe rate. It may burst 1/10 s, because sending
 /// happens once per frame, and it remembers up to 1/5 s of excess.
-const AT_ONCE: i64 = 10;
-const AHEAD: i64 = 5;
+const BURST_DIVISOR: i64 = 10;
+const EXCESS_DIVISOR: i64 = 5;
 /// Smallest probe budget that is worth a packet.
-const PAD_MIN: i64 = 200;
+const PADDING_MIN_BYTES: i64 = 200;
 
 /// A viewer's upper limit on the simulcast layer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,34 +28,34 @@ pub enum Choice {
 }
 
 /// One viewer's bandwidth estimation and layer selection.
-pub(crate) struct Climb {
-    ladder: Ladder,
+pub(crate) struct LayerAllocator {
+    selector: Ladder,
     bandwidth: Bandwidth,
     pub(crate) choice: Choice,
     /// Layers to drop because the viewer's worker is overloaded.
-    pub(crate) spared: u8,
+    pub(crate) shed_layers: u8,
     /// Token bucket of the current probe, and the time of its last refill.
-    owed: i64,
-    paid: i64,
+    probe_bytes: i64,
+    refilled_at_us: i64,
 }
 
-impl Climb {
+impl LayerAllocator {
     /// `has_twcc` is whether the viewer negotiated transport-wide congestion feedback.
-    pub(crate) fn new(hears: bool) -> Climb {
-        Climb {
-            ladder: Ladder::new(hears),
+    pub(crate) fn new(has_twcc: bool) -> LayerAllocator {
+        LayerAllocator {
+            selector: Ladder::new(has_twcc),
             bandwidth: Bandwidth::default(),
             choice: Choice::Best,
-            spared: 0,
-            owed: 0,
-            paid: 0,
+            shed_layers: 0,
+            probe_bytes: 0,
+            refilled_at_us: 0,
         }
     }
 
-    fn wish(&self, live: &Live) -> Wish {
+    fn limit(&self, live: &LiveStream) -> Wish {
         match &self.choice {
             Choice::Best => Wish::Best,
-            Choice::Rows(rows) => Wish::Rows(*rows),
+            Choice::Rows(height) => Wish::Rows(*height),
             Choice::Layer(name) => {
                 let tracks = live.tracks.load();
                 let named = tracks.iter().find(|track| track.layer == *name);
@@ -66,42 +66,42 @@ impl Climb {
     }
 
     /// The track that the viewer should receive. `layers` are the active layers of `live`.
-    pub(crate) fn aim(&mut self, live: &Live, layers: &[Layer], now: u64) -> Option<u8> {
-        let wish = self.wish(live).less(self.spared, layers);
-        self.ladder.aim(layers, wish, now)
+    pub(crate) fn target(&mut self, live: &LiveStream, layers: &[Layer], now: u64) -> Option<u8> {
+        let limit = self.limit(live).less(self.shed_layers, layers);
+        self.selector.aim(layers, limit, now)
     }
 
     /// Processes TWCC feedback. Returns an estimate whenever a sample is complete.
-    pub(crate) fn hears(&mut self, feedback: &Feedback) -> Option<Sight> {
+    pub(crate) fn on_twcc(&mut self, feedback: &Feedback) -> Option<Sight> {
         self.bandwidth.heard(feedback.first, &feedback.arrivals)
     }
 
-    pub(crate) fn sight(&mut self, sight: Sight, layers: &[Layer], now: u64) {
-        self.ladder.sight(sight, layers, now);
+    pub(crate) fn on_estimate(&mut self, estimate: Sight, layers: &[Layer], now: u64) {
+        self.selector.sight(estimate, layers, now);
     }
 
     /// Notes that a layer switch has completed.
-    pub(crate) fn landed(&mut self, clock: Clock) {
-        self.ladder.landed(clock.ms());
+    pub(crate) fn on_switched(&mut self, clock: MediaClock) {
+        self.selector.landed(clock.ms());
     }
 
     /// Records an outgoing packet and returns its TWCC sequence number.
-    pub(crate) fn sends(&mut self, bytes: usize, clock: Clock) -> u16 {
-        self.owed -= bytes as i64;
+    pub(crate) fn on_packet_sent(&mut self, bytes: usize, clock: MediaClock) -> u16 {
+        self.probe_bytes -= bytes as i64;
         self.bandwidth.send(bytes, clock.us())
     }
 
     /// Bytes of padding to send now. `None` if no probe is running or it has reached its rate.
-    pub(crate) fn owes(&mut self, clock: Clock) -> Option<usize> {
+    pub(crate) fn probe_budget(&mut self, clock: MediaClock) -> Option<usize> {
         let now = clock.us();
-        let Some(rate) = self.ladder.tries() else {
-            (self.owed, self.paid) = (0, now);
+        let Some(rate) = self.selector.tries() else {
+            (self.probe_bytes, self.refilled_at_us) = (0, now);
             return None;
         };
         let bytes = (rate / 8) as i64;
-        let earned = bytes.saturating_mul(now - self.paid) / 1_000_000;
-        self.owed = (self.owed + earned).clamp(-bytes / AHEAD, bytes / AT_ONCE);
-        self.paid = now;
-        (self.owed >= PAD_MIN).then_some(self.owed as usize)
+        let earned = bytes.saturating_mul(now - self.refilled_at_us) / 1_000_000;
+        self.probe_bytes = (self.probe_bytes + earned).clamp(-bytes / EXCESS_DIVISOR, bytes / BURST_DIVISOR);
+        self.refilled_at_us = now;
+        (self.probe_bytes >= PADDING_MIN_BYTES).then_some(self.probe_bytes as usize)
     }
 }

@@ -7,14 +7,14 @@ mod downtrack;
 pub(crate) mod layer_allocator;
 pub(crate) mod rtcp;
 
-use crate::metrics::{self, Way};
-use crate::net::send_batch::Outbox;
-use crate::signaling::subscriber_answer::LegTerms;
-use crate::stream::capture_time::Place as Shown;
-use crate::stream::{Clock, Live, Stage, Stored, Track};
-use crate::subscriber::downtrack::{Leg, Wire};
-use crate::subscriber::layer_allocator::{Choice, Climb};
-use crate::subscriber::rtcp::{Report, sender_report};
+use crate::metrics::{self, PeerKind};
+use crate::net::send_batch::SendBatch;
+use crate::signaling::subscriber_answer::NegotiatedMedia;
+use crate::stream::capture_time::ViewerTimeline;
+use crate::stream::{LiveStream, MediaClock, StoredPacket, StreamHub, Track};
+use crate::subscriber::downtrack::{DownTrack, SendContext};
+use crate::subscriber::layer_allocator::{Choice, LayerAllocator};
+use crate::subscriber::rtcp::{SenderInfo, sender_report};
 use crate::transport::ViewerTransport;
 use forward::feedback::Feedback;
 use forward::layers::Layer;
@@ -24,53 +24,53 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Maximum retransmissions per viewer and report interval, which limits amplification by NACKs.
 const RETRANSMITS_MAX: u32 = 1_000;
-const REPORT_EVERY: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Seconds from the NTP epoch (1900) to the Unix epoch (1970).
 const NTP_EPOCH: u64 = 2_208_988_800;
 
 /// Packets read from the rings during one wakeup, shared by viewers with the same cursor. Its buffers are reused.
 #[derive(Default)]
-pub(crate) struct Batches {
+pub(crate) struct ReadCache {
     /// Only the first `used` entries are valid.
-    batches: Vec<Batch>,
+    reads: Vec<PacketRange>,
     used: usize,
 }
 
 #[derive(Default)]
-pub(crate) struct Batch {
+pub(crate) struct PacketRange {
     track: u8,
     from: u64,
     /// One past the newest sequence number.
     pub(crate) until: u64,
-    pub(crate) packets: Vec<(u64, Arc<Stored>)>,
+    pub(crate) packets: Vec<(u64, Arc<StoredPacket>)>,
 }
 
-impl Batches {
+impl ReadCache {
     /// Releases the packets and keeps the buffers.
     pub(crate) fn clear(&mut self) {
-        for batch in &mut self.batches[..self.used] {
+        for batch in &mut self.reads[..self.used] {
             batch.packets.clear();
         }
         self.used = 0;
     }
 
-    pub(crate) fn gather(&mut self, track: &Track, from: u64) -> &Batch {
-        let known = self.batches[..self.used]
+    pub(crate) fn gather(&mut self, track: &Track, from: u64) -> &PacketRange {
+        let known = self.reads[..self.used]
             .iter()
             .position(|b| b.track == track.number && b.from == from);
         let index = known.unwrap_or_else(|| {
-            if self.used == self.batches.len() {
-                self.batches.push(Batch::default());
+            if self.used == self.reads.len() {
+                self.reads.push(PacketRange::default());
             }
-            self.batches[self.used].fill(track, from);
+            self.reads[self.used].fill(track, from);
             self.used += 1;
             self.used - 1
         });
-        &self.batches[index]
+        &self.reads[index]
     }
 }
 
-impl Batch {
+impl PacketRange {
     fn fill(&mut self, track: &Track, from: u64) {
         (self.track, self.from) = (track.number, from);
         track.read(|state| {
@@ -85,49 +85,49 @@ impl Batch {
 
 /// The result of `Viewer::send_pending`.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Pumped {
+pub(crate) struct SendOutcome {
     /// Packets sent.
     pub(crate) sent: u64,
     /// Arrival time of the oldest live packet sent.
     pub(crate) oldest: Option<Instant>,
     /// Whether a paced GOP replay has more to send.
-    pub(crate) owes: bool,
+    pub(crate) has_more: bool,
 }
 
 /// One WHEP session.
 pub(crate) struct Viewer {
     pub(crate) number: u64,
     pub(crate) transport: Box<dyn ViewerTransport>,
-    pub(crate) since: Instant,
-    presence: Presence,
-    live: Option<Arc<Live>>,
-    legs: Vec<Leg>,
-    climb: Climb,
+    pub(crate) created_at: Instant,
+    guard: ViewerGuard,
+    live: Option<Arc<LiveStream>>,
+    downtracks: Vec<DownTrack>,
+    allocator: LayerAllocator,
     retransmits: u32,
     /// Round-trip time from the viewer's receiver reports.
-    rtt: u64,
-    reported: Instant,
+    rtt_ms: u64,
+    reported_at: Instant,
     /// Shared with `Media::capture_info`.
-    pub(crate) shown: Arc<Shown>,
+    pub(crate) timeline: Arc<ViewerTimeline>,
 }
 
 /// Counts a viewer towards its hub's demand until dropped. It is created with the offer, so that a relay subscribes to
 /// its parent during the handshake.
-pub(crate) struct Presence {
-    stage: Arc<Stage>,
+pub(crate) struct ViewerGuard {
+    hub: Arc<StreamHub>,
 }
 
-impl Presence {
-    pub(crate) fn new(stage: &Arc<Stage>) -> Presence {
-        stage.demand(|demand| demand.viewer_came());
+impl ViewerGuard {
+    pub(crate) fn new(hub: &Arc<StreamHub>) -> ViewerGuard {
+        hub.demand(|demand| demand.viewer_came());
         metrics::viewers(1.0);
-        Presence { stage: stage.clone() }
+        ViewerGuard { hub: hub.clone() }
     }
 }
 
-impl Drop for Presence {
+impl Drop for ViewerGuard {
     fn drop(&mut self) {
-        self.stage.demand(|demand| demand.viewer_left());
+        self.hub.demand(|demand| demand.viewer_left());
         metrics::viewers(-1.0);
     }
 }
@@ -136,195 +136,209 @@ impl Viewer {
     pub(crate) fn new(
         number: u64,
         transport: Box<dyn ViewerTransport>,
-        presence: Presence,
-        terms: Vec<LegTerms>,
+        guard: ViewerGuard,
+        negotiated: Vec<NegotiatedMedia>,
         now: Instant,
     ) -> Viewer {
-        let hears = terms.iter().any(LegTerms::can_count);
+        let has_twcc = negotiated.iter().any(NegotiatedMedia::has_twcc);
         Viewer {
             number,
             transport,
-            since: now,
-            presence,
+            created_at: now,
+            guard,
             live: None,
-            legs: terms.into_iter().map(Leg::new).collect(),
-            climb: Climb::new(hears),
+            downtracks: negotiated.into_iter().map(DownTrack::new).collect(),
+            allocator: LayerAllocator::new(has_twcc),
             retransmits: 0,
-            rtt: RTT_UNKNOWN,
-            reported: now,
-            shown: Arc::default(),
+            rtt_ms: RTT_UNKNOWN,
+            reported_at: now,
+            timeline: Arc::default(),
         }
     }
 
-    pub(crate) fn stage(&self) -> &Arc<Stage> {
-        &self.presence.stage
+    pub(crate) fn hub(&self) -> &Arc<StreamHub> {
+        &self.guard.hub
     }
 
     /// Records the completion of the handshake.
-    pub(crate) fn opened(&self) {
-        metrics::joined(self.since.elapsed());
+    pub(crate) fn record_join(&self) {
+        metrics::joined(self.created_at.elapsed());
     }
 
     /// Binds the downtracks after the hub's stream has changed or gained a track.
-    fn follow(&mut self, clock: Clock) {
-        let live = self.presence.stage.live.load_full();
+    fn bind_tracks(&mut self, clock: MediaClock) {
+        let live = self.guard.hub.live.load_full();
         let same = match (&self.live, &live) {
-            (Some(held), Some(live)) => Arc::ptr_eq(held, live),
+            (Some(current), Some(live)) => Arc::ptr_eq(current, live),
             (None, None) => true,
             _ => false,
         };
         if !same {
-            self.legs.iter_mut().for_each(Leg::unbind);
+            self.downtracks.iter_mut().for_each(DownTrack::unbind);
             self.live = live;
         }
         let Some(live) = &self.live else { return };
-        for leg in self.legs.iter_mut().filter(|leg| leg.track().is_none()) {
-            let layers = if leg.terms.video {
+        for downtrack in self
+            .downtracks
+            .iter_mut()
+            .filter(|downtrack| downtrack.track().is_none())
+        {
+            let layers = if downtrack.negotiated.video {
                 live.layers(clock.ms())
             } else {
                 Vec::new()
             };
             let first = match layers.is_empty() {
                 true => None,
-                false => self.climb.aim(live, &layers, clock.ms()),
+                false => self.allocator.target(live, &layers, clock.ms()),
             };
             let tracks = live.tracks.load();
             let fits = |t: &&Arc<Track>| match first {
                 Some(number) => t.number == number,
-                None => t.codec.is_video() == leg.terms.video,
+                None => t.codec.is_video() == downtrack.negotiated.video,
             };
             let Some(track) = tracks.iter().find(fits) else {
                 continue;
             };
-            let stage = &self.presence.stage;
-            if leg.bind(stage, track, clock) && track.codec.is_video() {
-                leg.start(Instant::now());
-                if !leg.is_following() {
-                    stage.ask_keyframe(live, track);
+            let hub = &self.guard.hub;
+            if downtrack.bind(hub, track, clock) && track.codec.is_video() {
+                downtrack.start(Instant::now());
+                if !downtrack.is_forwarding() {
+                    hub.request_keyframe(live, track);
                 }
             }
         }
     }
 
     /// Queues new packets of every downtrack.
-    pub(crate) fn pump(&mut self, clock: Clock, batches: &mut Batches, out: &mut Outbox) -> Pumped {
-        self.follow(clock);
+    pub(crate) fn send_pending(
+        &mut self,
+        clock: MediaClock,
+        reads: &mut ReadCache,
+        out: &mut SendBatch,
+    ) -> SendOutcome {
+        self.bind_tracks(clock);
         let Viewer {
-            legs,
+            downtracks,
             transport,
             live,
-            presence,
-            shown,
-            climb,
+            guard,
+            timeline,
+            allocator,
             ..
         } = self;
-        let mut wire = Wire {
+        let mut ctx = SendContext {
             transport: transport.as_mut(),
-            climb,
+            allocator,
             out,
             clock,
         };
-        let mut pumped = Pumped::default();
-        for leg in legs {
-            let lost = leg.pump(batches, &mut wire, &mut pumped);
-            let Some(track) = leg.track() else { continue };
+        let mut outcome = SendOutcome::default();
+        for downtrack in downtracks {
+            let lost = downtrack.send_pending(reads, &mut ctx, &mut outcome);
+            let Some(track) = downtrack.track() else { continue };
             if let (true, Some(live)) = (lost, &live) {
-                presence.stage.ask_keyframe(live, track);
+                guard.hub.request_keyframe(live, track);
             }
-            if leg.terms.video && leg.is_following() {
-                shown.is(track, leg.offsets.timestamp(0));
-                leg.pad(&mut wire);
+            if downtrack.negotiated.video && downtrack.is_forwarding() {
+                timeline.set(track, downtrack.offsets.timestamp(0));
+                downtrack.pad(&mut ctx);
             }
         }
-        pumped
+        outcome
     }
 
-    pub(crate) fn choose(&mut self, choice: Choice, clock: Clock) {
-        self.climb.choice = choice;
-        self.look(clock);
+    pub(crate) fn set_layer_preference(&mut self, choice: Choice, clock: MediaClock) {
+        self.allocator.choice = choice;
+        self.select_layer(clock);
     }
 
     /// Updates the bandwidth estimate and reconsiders the layer.
-    pub(crate) fn hears(&mut self, feedback: &Feedback, clock: Clock) {
-        let Some(sight) = self.climb.hears(feedback) else {
+    pub(crate) fn on_twcc(&mut self, feedback: &Feedback, clock: MediaClock) {
+        let Some(estimate) = self.allocator.on_twcc(feedback) else {
             return;
         };
         // While a downswitch is pending, overuse is caused by the old layer and must not trigger another one.
-        let sinks = sight.strained && self.legs.iter().any(Leg::sinks);
+        let is_switching_down = estimate.strained && self.downtracks.iter().any(DownTrack::is_switching_down);
         let layers = self.layers(clock);
-        if !sinks {
-            self.climb.sight(sight, &layers, clock.ms());
+        if !is_switching_down {
+            self.allocator.on_estimate(estimate, &layers, clock.ms());
         }
-        self.seek(&layers, clock);
+        self.update_target(&layers, clock);
     }
 
     /// Sets the number of layers to drop because the worker is overloaded.
-    pub(crate) fn spare(&mut self, layers: u8) {
-        self.climb.spared = layers;
+    pub(crate) fn set_shed_layers(&mut self, layers: u8) {
+        self.allocator.shed_layers = layers;
     }
 
     /// Selects the viewer's layer and starts switching to it.
-    pub(crate) fn look(&mut self, clock: Clock) {
-        self.seek(&self.layers(clock), clock);
+    pub(crate) fn select_layer(&mut self, clock: MediaClock) {
+        self.update_target(&self.layers(clock), clock);
     }
 
-    fn layers(&self, clock: Clock) -> Vec<Layer> {
+    fn layers(&self, clock: MediaClock) -> Vec<Layer> {
         let live = self.live.as_ref();
         live.map(|live| live.layers(clock.ms())).unwrap_or_default()
     }
 
-    fn seek(&mut self, layers: &[Layer], clock: Clock) {
+    fn update_target(&mut self, layers: &[Layer], clock: MediaClock) {
         let Some(live) = &self.live else { return };
-        let Some(leg) = self.legs.iter_mut().find(|leg| leg.terms.video) else {
+        let Some(downtrack) = self.downtracks.iter_mut().find(|downtrack| downtrack.negotiated.video) else {
             return;
         };
-        let Some(held) = leg.track().filter(|track| !track.layer.is_empty()).cloned() else {
+        let Some(current) = downtrack.track().filter(|track| !track.layer.is_empty()).cloned() else {
             return;
         };
-        let aim = self.climb.aim(live, layers, clock.ms());
-        if let Some(track) = aim.and_then(|number| live.track(number)) {
-            let place = |number| layers.iter().position(|layer| layer.track == number);
+        let target_track = self.allocator.target(live, layers, clock.ms());
+        if let Some(track) = target_track.and_then(|number| live.track(number)) {
+            let rank = |number| layers.iter().position(|layer| layer.track == number);
             // Leaving an inactive layer is not an upswitch: the viewer has no video, so the keyframe is requested at
             // once.
-            let higher = place(held.number).is_some_and(|held| place(track.number) > Some(held));
-            leg.aim(&self.presence.stage, live, &track, higher, clock);
+            let higher = rank(current.number).is_some_and(|current| rank(track.number) > Some(current));
+            downtrack.set_target(&self.guard.hub, live, &track, higher, clock);
         }
     }
 
     /// Serves a NACK from the shared ring.
-    pub(crate) fn retransmit(&mut self, ssrc: u32, numbers: &[u16], clock: Clock, out: &mut Outbox) {
+    pub(crate) fn on_nack(&mut self, ssrc: u32, numbers: &[u16], clock: MediaClock, out: &mut SendBatch) {
         let Viewer {
-            legs,
+            downtracks,
             transport,
-            climb,
+            allocator,
             retransmits,
-            rtt,
+            rtt_ms,
             ..
         } = self;
-        let mut wire = Wire {
+        let mut ctx = SendContext {
             transport: transport.as_mut(),
-            climb,
+            allocator,
             out,
             clock,
         };
         let now = clock.ms();
-        let Some(leg) = legs.iter_mut().find(|leg| leg.terms.ssrc == ssrc) else {
+        let Some(downtrack) = downtracks
+            .iter_mut()
+            .find(|downtrack| downtrack.negotiated.ssrc == ssrc)
+        else {
             return;
         };
-        let Some(track) = leg.track().cloned() else { return };
+        let Some(track) = downtrack.track().cloned() else {
+            return;
+        };
         let mut sent = 0;
         for number in numbers {
             if *retransmits >= RETRANSMITS_MAX {
                 metrics::dropped("retransmits");
                 break;
             }
-            let Some(source) = leg.offsets.source_of(*number) else {
+            let Some(source) = downtrack.offsets.source_of(*number) else {
                 continue;
             };
             let Some(stored) = track.read(|state| state.ring.get(source).cloned()) else {
                 continue;
             };
-            match leg.resends.ask(source, now, *rtt) {
+            match downtrack.resend_limiter.ask(source, now, *rtt_ms) {
                 Answer::Send => {}
                 Answer::UnderWay => continue,
                 Answer::GivenUp => {
@@ -333,51 +347,57 @@ impl Viewer {
                 }
             }
             *retransmits += 1;
-            sent += u64::from(leg.send_again(&track, source, &stored, &mut wire));
+            sent += u64::from(downtrack.retransmit(&track, source, &stored, &mut ctx));
         }
-        metrics::retransmitted(Way::Viewer, sent);
+        metrics::retransmitted(PeerKind::Viewer, sent);
     }
 
     /// Updates the round-trip time from a reception report block (RFC 3550, section 6.4.1).
-    pub(crate) fn heard(&mut self, ssrc: u32, last: u32, held: u32) {
-        let ours = self.legs.iter().any(|leg| leg.terms.ssrc == ssrc);
+    pub(crate) fn on_reception_report(&mut self, ssrc: u32, lsr: u32, dlsr: u32) {
+        let ours = self
+            .downtracks
+            .iter()
+            .any(|downtrack| downtrack.negotiated.ssrc == ssrc);
         if let (true, Some(now)) = (ours, ntp_now())
-            && let Some(trip) = round_trip((now >> 16) as u32, last, held)
+            && let Some(trip) = round_trip((now >> 16) as u32, lsr, dlsr)
         {
-            self.rtt = trip;
+            self.rtt_ms = trip;
         }
     }
 
     /// Handles a PLI or FIR.
-    pub(crate) fn ask_keyframe(&self, ssrc: u32) {
-        let leg = self.legs.iter().find(|leg| leg.terms.ssrc == ssrc);
-        if let (Some(live), Some(track)) = (&self.live, leg.and_then(Leg::needs)) {
-            self.presence.stage.ask_keyframe(live, track);
+    pub(crate) fn on_keyframe_request(&self, ssrc: u32) {
+        let downtrack = self
+            .downtracks
+            .iter()
+            .find(|downtrack| downtrack.negotiated.ssrc == ssrc);
+        if let (Some(live), Some(track)) = (&self.live, downtrack.and_then(DownTrack::keyframe_track)) {
+            self.guard.hub.request_keyframe(live, track);
         }
     }
 
     /// Sends sender reports when they are due. Players use them for lip sync. A report carries the RTP timestamp being
     /// captured now, not the latest one received, so that a track delayed upstream stays in sync.
-    pub(crate) fn report(&mut self, now: Instant, clock: Clock, out: &mut Outbox) {
-        if now < self.reported + REPORT_EVERY {
+    pub(crate) fn send_reports(&mut self, now: Instant, clock: MediaClock, out: &mut SendBatch) {
+        if now < self.reported_at + REPORT_INTERVAL {
             return;
         }
-        self.reported = now;
+        self.reported_at = now;
         self.retransmits = 0;
         let Some(ntp) = ntp_now() else { return };
-        for leg in &self.legs {
-            let Some(track) = leg.track().filter(|_| leg.is_following()) else {
+        for downtrack in &self.downtracks {
+            let Some(track) = downtrack.track().filter(|_| downtrack.is_forwarding()) else {
                 continue;
             };
-            let Some(line) = track.capture.line() else {
+            let Some(mapping) = track.capture.mapping() else {
                 continue;
             };
-            let report = Report {
-                ssrc: leg.terms.ssrc,
+            let report = SenderInfo {
+                ssrc: downtrack.negotiated.ssrc,
                 ntp,
-                timestamp: leg.offsets.timestamp(line.rtp(clock.us_at(now))),
-                packets: leg.packets,
-                octets: leg.octets,
+                timestamp: downtrack.offsets.timestamp(mapping.rtp(clock.us_at(now))),
+                packets: downtrack.packets,
+                octets: downtrack.octets,
             };
             self.transport.send_rtcp(&sender_report(report), out);
         }

@@ -7,15 +7,15 @@ use forward::feedback::Feedback;
 
 /// One RTCP message from a viewer.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Ask {
+pub(crate) enum RtcpMessage {
     /// Generic NACK.
     Nack { ssrc: u32, numbers: Vec<u16> },
     /// PLI or FIR.
     Keyframe { ssrc: u32 },
     /// A reception report block. `lsr` and `dlsr` are the last sender report's time and the delay since, in 1/65536 s.
-    Heard { ssrc: u32, last: u32, held: u32 },
+    ReceptionReport { ssrc: u32, lsr: u32, dlsr: u32 },
     /// Transport-wide congestion control feedback.
-    Came(Feedback),
+    Twcc(Feedback),
     /// The viewer is leaving.
     Bye,
 }
@@ -27,7 +27,7 @@ fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
         .map(u32::from_be_bytes)
 }
 
-fn nack(body: &[u8]) -> Option<Ask> {
+fn nack(body: &[u8]) -> Option<RtcpMessage> {
     let ssrc = u32_at(body, 8)?;
     let mut numbers = Vec::new();
     for item in body.get(12..)?.chunks_exact(4) {
@@ -40,48 +40,48 @@ fn nack(body: &[u8]) -> Option<Ask> {
                 .map(|bit| first.wrapping_add(bit + 1)),
         );
     }
-    Some(Ask::Nack { ssrc, numbers })
+    Some(RtcpMessage::Nack { ssrc, numbers })
 }
 
 /// Parses the reception report blocks that start at offset `at`.
-fn heard(body: &[u8], at: usize, asks: &mut Vec<Ask>) {
+fn reception_reports(body: &[u8], at: usize, messages: &mut Vec<RtcpMessage>) {
     let blocks = body.get(at..).unwrap_or(&[]).chunks_exact(24);
     for block in blocks.take(usize::from(body[0] & 0x1f)) {
-        if let (Some(ssrc), Some(last), Some(held)) = (u32_at(block, 0), u32_at(block, 16), u32_at(block, 20)) {
-            asks.push(Ask::Heard { ssrc, last, held });
+        if let (Some(ssrc), Some(lsr), Some(dlsr)) = (u32_at(block, 0), u32_at(block, 16), u32_at(block, 20)) {
+            messages.push(RtcpMessage::ReceptionReport { ssrc, lsr, dlsr });
         }
     }
 }
 
 /// Parses a compound packet.
-pub(crate) fn read(mut bytes: &[u8]) -> Vec<Ask> {
-    let mut asks = Vec::new();
+pub(crate) fn read(mut bytes: &[u8]) -> Vec<RtcpMessage> {
+    let mut messages = Vec::new();
     while bytes.len() >= 8 && bytes[0] >> 6 == 2 {
         let length = (usize::from(u16::from_be_bytes([bytes[2], bytes[3]])) + 1) * 4;
         let Some(body) = bytes.get(..length) else { break };
         match body[1] {
-            200 => heard(body, 28, &mut asks),
-            201 => heard(body, 8, &mut asks),
+            200 => reception_reports(body, 28, &mut messages),
+            201 => reception_reports(body, 8, &mut messages),
             _ => {}
         }
-        let ask = match (body[1], body[0] & 0x1f) {
+        let message = match (body[1], body[0] & 0x1f) {
             (205, 1) => nack(body),
-            (205, 15) => body.get(12..).and_then(Feedback::parse).map(Ask::Came),
-            (206, 1) => u32_at(body, 8).map(|ssrc| Ask::Keyframe { ssrc }),
+            (205, 15) => body.get(12..).and_then(Feedback::parse).map(RtcpMessage::Twcc),
+            (206, 1) => u32_at(body, 8).map(|ssrc| RtcpMessage::Keyframe { ssrc }),
             // A FIR names its target SSRC in the first FCI entry.
-            (206, 4) => u32_at(body, 12).map(|ssrc| Ask::Keyframe { ssrc }),
-            (203, _) => Some(Ask::Bye),
+            (206, 4) => u32_at(body, 12).map(|ssrc| RtcpMessage::Keyframe { ssrc }),
+            (203, _) => Some(RtcpMessage::Bye),
             _ => None,
         };
-        asks.extend(ask);
+        messages.extend(message);
         bytes = &bytes[length..];
     }
-    asks
+    messages
 }
 
 /// The fields of a sender report.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Report {
+pub(crate) struct SenderInfo {
     pub(crate) ssrc: u32,
     /// 32.32 NTP timestamp.
     pub(crate) ntp: u64,
@@ -92,7 +92,7 @@ pub(crate) struct Report {
 }
 
 /// Encodes a compound packet: a sender report and an SDES CNAME.
-pub(crate) fn sender_report(report: Report) -> Vec<u8> {
+pub(crate) fn sender_report(report: SenderInfo) -> Vec<u8> {
     const CNAME: &[u8] = b"rushroom";
     let mut out = vec![0x80, 200, 0, 6];
     out.extend_from_slice(&report.ssrc.to_be_bytes());
@@ -139,15 +139,15 @@ mod tests {
         };
         let mut bytes = nack.marshal().unwrap().to_vec();
         bytes.extend_from_slice(&pli.marshal().unwrap());
-        let asks = read(&bytes);
+        let messages = read(&bytes);
         assert_eq!(
-            asks,
+            messages,
             [
-                Ask::Nack {
+                RtcpMessage::Nack {
                     ssrc: 7,
                     numbers: numbers.to_vec()
                 },
-                Ask::Keyframe { ssrc: 8 }
+                RtcpMessage::Keyframe { ssrc: 8 }
             ]
         );
         for end in 0..bytes.len() {
@@ -186,12 +186,12 @@ mod tests {
             first: 65_535,
             arrivals,
         };
-        assert_eq!(read(&feedback.marshal().unwrap()), [Ask::Came(expect)]);
+        assert_eq!(read(&feedback.marshal().unwrap()), [RtcpMessage::Twcc(expect)]);
     }
 
     #[test]
     fn another_implementation_reads_our_report() {
-        let report = Report {
+        let report = SenderInfo {
             ssrc: 9,
             ntp: 1 << 40,
             timestamp: 3,

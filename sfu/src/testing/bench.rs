@@ -9,19 +9,19 @@
 //! viewers.
 
 use crate::MediaError;
-use crate::net::send_batch::{Exit, Outbox};
-use crate::stream::Clock;
-use crate::subscriber::{Batches, Viewer};
-use crate::testing::fixtures::{packet_of, stage, viewer};
-use crate::transport::ice_lite::Identity;
+use crate::net::send_batch::{Egress, SendBatch};
+use crate::stream::MediaClock;
+use crate::subscriber::{ReadCache, Viewer};
+use crate::testing::fixtures::{hub, packet_of, viewer};
+use crate::transport::ice_lite::DtlsIdentity;
 use std::net::{Ipv4Addr, UdpSocket};
 use std::sync::{Arc, Barrier};
 use std::time::{Duration, Instant};
 
 /// A typical packet size from a browser.
-const PACKET: usize = 1_180;
+const PACKET_BYTES: usize = 1_180;
 /// Unmeasured frames that grow the buffers and fill the receiving sockets.
-const WARM: u64 = 60;
+const WARMUP_FRAMES: u64 = 60;
 
 /// Parameters of one benchmark run.
 #[derive(Clone, Copy, Debug)]
@@ -48,61 +48,61 @@ pub struct Sent {
 /// Runs the benchmark. Fails if a socket or the certificate cannot be created.
 pub fn send(show: &Show) -> Result<Sent, MediaError> {
     let unavailable = |error: std::io::Error| MediaError::Unavailable(error.to_string());
-    let (stage, live, track, _) = stage();
-    let identity = Arc::new(Identity::generate()?);
+    let (hub, live, track, _) = hub();
+    let identity = Arc::new(DtlsIdentity::generate()?);
     let ours = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).map_err(unavailable)?;
     ours.set_nonblocking(true).map_err(unavailable)?;
-    let exit = Exit::new(ours).map_err(unavailable)?;
-    let (mut deaf, mut lanes) = (Vec::new(), Vec::new());
-    lanes.resize_with(show.threads.max(1), Vec::new);
+    let egress = Egress::new(ours).map_err(unavailable)?;
+    let (mut sinks, mut workers) = (Vec::new(), Vec::new());
+    workers.resize_with(show.threads.max(1), Vec::new);
     for number in 0..show.viewers {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).map_err(unavailable)?;
         let to = socket.local_addr().map_err(unavailable)?;
-        lanes[number % show.threads.max(1)].push(viewer(number as u64 + 1, &stage, &identity, to));
-        deaf.push(socket);
+        workers[number % show.threads.max(1)].push(viewer(number as u64 + 1, &hub, &identity, to));
+        sinks.push(socket);
     }
-    let clock = Clock(Instant::now());
-    let (begins, ends) = (Barrier::new(lanes.len() + 1), Barrier::new(lanes.len() + 1));
-    let pictures = WARM + show.pictures;
-    let lane = |mut viewers: Vec<Viewer>| {
-        let (mut batches, mut outbox, mut packets) = (Batches::default(), Outbox::default(), 0);
-        for picture in 0..pictures {
+    let clock = MediaClock(Instant::now());
+    let (begins, ends) = (Barrier::new(workers.len() + 1), Barrier::new(workers.len() + 1));
+    let pictures = WARMUP_FRAMES + show.pictures;
+    let worker = |mut viewers: Vec<Viewer>| {
+        let (mut reads, mut send_batch, mut packets) = (ReadCache::default(), SendBatch::default(), 0);
+        for frame in 0..pictures {
             begins.wait();
             for viewer in &mut viewers {
-                let pumped = viewer.pump(clock, &mut batches, &mut outbox);
-                packets += if picture < WARM { 0 } else { pumped.sent };
-                exit.flush(&mut outbox);
+                let outcome = viewer.send_pending(clock, &mut reads, &mut send_batch);
+                packets += if frame < WARMUP_FRAMES { 0 } else { outcome.sent };
+                egress.flush(&mut send_batch);
             }
-            batches.clear();
+            reads.clear();
             ends.wait();
         }
         packets
     };
-    let (lane, mut sent) = (&lane, Sent::default());
+    let (worker, mut sent) = (&worker, Sent::default());
     std::thread::scope(|scope| {
-        let lanes: Vec<_> = lanes
+        let workers: Vec<_> = workers
             .drain(..)
-            .map(|viewers| scope.spawn(move || lane(viewers)))
+            .map(|viewers| scope.spawn(move || worker(viewers)))
             .collect();
-        for picture in 0..pictures {
+        for frame in 0..pictures {
             for n in 0..show.packets {
-                let (number, last) = (picture * show.packets + n, n + 1 == show.packets);
-                stage.push(
+                let (number, last) = (frame * show.packets + n, n + 1 == show.packets);
+                hub.push(
                     &live,
                     &track,
                     number,
-                    packet_of(number as u16, number == 0, last, PACKET),
+                    packet_of(number as u16, number == 0, last, PACKET_BYTES),
                 );
             }
             // Read the clock before the barrier: after it, this thread may have to wait for a core.
             let began = Instant::now();
             begins.wait();
             ends.wait();
-            if picture >= WARM {
+            if frame >= WARMUP_FRAMES {
                 sent.took += began.elapsed();
             }
         }
-        sent.packets = lanes.into_iter().filter_map(|lane| lane.join().ok()).sum();
+        sent.packets = workers.into_iter().filter_map(|worker| worker.join().ok()).sum();
     });
     Ok(sent)
 }

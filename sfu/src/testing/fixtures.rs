@@ -2,12 +2,12 @@
 
 #![allow(clippy::unwrap_used)]
 
-use crate::signaling::candidates::Doors;
-use crate::signaling::sdp::{COUNTS_URI, Offer};
-use crate::signaling::subscriber_answer::{self, Ours, Ssrcs};
-use crate::stream::{Children, Clock, Live, Source, Stage, Stored, Track};
-use crate::subscriber::{Presence, Viewer};
-use crate::transport::ice_lite::{Identity, LeanViewer};
+use crate::signaling::candidates::Candidates;
+use crate::signaling::sdp::{Offer, TWCC_URI};
+use crate::signaling::subscriber_answer::{self, LocalParams, Ssrcs};
+use crate::stream::{KeyframeSource, LiveStream, MediaClock, RelaySink, StoredPacket, StreamHub, Track};
+use crate::subscriber::{Viewer, ViewerGuard};
+use crate::transport::ice_lite::{DtlsIdentity, IceLiteTransport};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use forward::Codec;
@@ -19,20 +19,20 @@ use std::time::{Duration, Instant};
 /// Counts keyframe requests and the copies sent to child relays.
 #[derive(Default)]
 pub(crate) struct Counts {
-    pub(crate) asks: AtomicU64,
+    pub(crate) keyframe_requests: AtomicU64,
     pub(crate) copies: AtomicU64,
 }
 
 pub(crate) struct CountedSource(pub(crate) Arc<Counts>);
 
-impl Source for CountedSource {
-    fn keyframe(&self, _: u8) {
-        self.0.asks.fetch_add(1, Ordering::Relaxed);
+impl KeyframeSource for CountedSource {
+    fn request_keyframe(&self, _: u8) {
+        self.0.keyframe_requests.fetch_add(1, Ordering::Relaxed);
     }
 }
 
-impl Children for Counts {
-    fn media(&self, nodes: &[u64], _: &Live, _: u8, _: u64, _: &Arc<Stored>) {
+impl RelaySink for Counts {
+    fn forward(&self, nodes: &[u64], _: &LiveStream, _: u8, _: u64, _: &Arc<StoredPacket>) {
         self.copies.fetch_add(nodes.len() as u64, Ordering::Relaxed);
     }
 }
@@ -68,24 +68,24 @@ pub(crate) fn packet_of(sequence: u16, keyframe: bool, last: bool, length: usize
 }
 
 /// A hub with a live stream of one video track.
-pub(crate) fn stage() -> (Arc<Stage>, Arc<Live>, Arc<Track>, Arc<Counts>) {
-    stage_of("")
+pub(crate) fn hub() -> (Arc<StreamHub>, Arc<LiveStream>, Arc<Track>, Arc<Counts>) {
+    hub_with_layer("")
 }
 
 /// Like `hub`, with the track marked as the simulcast layer `layer`.
-pub(crate) fn stage_of(layer: &str) -> (Arc<Stage>, Arc<Live>, Arc<Track>, Arc<Counts>) {
+pub(crate) fn hub_with_layer(layer: &str) -> (Arc<StreamHub>, Arc<LiveStream>, Arc<Track>, Arc<Counts>) {
     let counts = Arc::new(Counts::default());
-    let clock = Clock(Instant::now());
-    let stage = Stage::new(
+    let clock = MediaClock(Instant::now());
+    let hub = StreamHub::new(
         "lamp",
         Arc::new(Vec::new()),
         counts.clone(),
         clock,
         Duration::from_secs(2),
     );
-    let track = Track::new(0, Codec::Vp8, String::new(), 64, 1_000_000).of_layer(layer);
+    let track = Track::new(0, Codec::Vp8, String::new(), 64, 1_000_000).with_layer(layer);
     let track = Arc::new(track);
-    let live = Arc::new(Live {
+    let live = Arc::new(LiveStream {
         id: "s".into(),
         number: 1,
         epoch: 1,
@@ -95,41 +95,47 @@ pub(crate) fn stage_of(layer: &str) -> (Arc<Stage>, Arc<Live>, Arc<Track>, Arc<C
         tap: OnceLock::new(),
     });
     live.add(track.clone());
-    stage.set_live(Some(live.clone()));
-    (stage, live, track, counts)
+    hub.set_live(Some(live.clone()));
+    (hub, live, track, counts)
 }
 
 /// A viewer's offer from Chromium, reduced to the relevant lines.
 pub(crate) fn offer() -> String {
-    let print = ["AB"; 32].join(":");
+    let fingerprint = ["AB"; 32].join(":");
     format!(
         "v=0\r\no=- 1 2 IN IP4 127.0.0.1\r\ns=-\r\nt=0 0\r\na=group:BUNDLE 0 1\r\n\
-         a=ice-ufrag:peer\r\na=ice-pwd:0123456789012345678901\r\na=fingerprint:sha-256 {print}\r\na=setup:actpass\r\n\
+         a=ice-ufrag:peer\r\na=ice-pwd:0123456789012345678901\r\na=fingerprint:sha-256 {fingerprint}\r\na=setup:actpass\r\n\
          m=audio 9 UDP/TLS/RTP/SAVPF 111 0\r\nc=IN IP4 0.0.0.0\r\na=mid:0\r\na=recvonly\r\na=rtcp-mux\r\n\
          a=rtpmap:111 opus/48000/2\r\na=fmtp:111 minptime=10;useinbandfec=1\r\na=rtpmap:0 PCMU/8000\r\n\
          m=video 9 UDP/TLS/RTP/SAVPF 96 97 102\r\nc=IN IP4 0.0.0.0\r\na=mid:1\r\na=recvonly\r\na=rtcp-mux\r\n\
-         a=extmap:3 {COUNTS_URI}\r\n\
+         a=extmap:3 {TWCC_URI}\r\n\
          a=rtpmap:96 VP8/90000\r\na=rtpmap:97 rtx/90000\r\na=fmtp:97 apt=96\r\na=rtpmap:102 H264/90000\r\n\
          a=fmtp:102 level-asymmetry-allowed=1;packetization-mode=1;profile-level-id=42001f\r\n"
     )
 }
 
 /// A connected viewer at the address `to`.
-pub(crate) fn viewer(number: u64, stage: &Arc<Stage>, identity: &Arc<Identity>, to: SocketAddr) -> Viewer {
-    let doors = Doors {
+pub(crate) fn viewer(number: u64, hub: &Arc<StreamHub>, identity: &Arc<DtlsIdentity>, to: SocketAddr) -> Viewer {
+    let candidates = Candidates {
         udp: vec![to],
         tcp: Vec::new(),
     };
-    let ours = Ours {
+    let ours = LocalParams {
         ufrag: "ours",
         password: "9876543210987654321098",
         fingerprint: &identity.fingerprint,
-        doors: &doors,
+        candidates: &candidates,
         ssrcs: Ssrcs::from(number as u32 * 4),
-        wanted: None,
+        required_codec: None,
     };
     let offer = Offer::parse(&offer(), 65_536).unwrap();
-    let (_, terms) = subscriber_answer::answer(&offer, &ours, true).unwrap();
-    let transport = LeanViewer::opened(identity.clone(), to);
-    Viewer::new(number, Box::new(transport), Presence::new(stage), terms, Instant::now())
+    let (_, negotiated) = subscriber_answer::answer(&offer, &ours, true).unwrap();
+    let transport = IceLiteTransport::connected(identity.clone(), to);
+    Viewer::new(
+        number,
+        Box::new(transport),
+        ViewerGuard::new(hub),
+        negotiated,
+        Instant::now(),
+    )
 }

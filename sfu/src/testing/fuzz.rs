@@ -9,16 +9,16 @@
 #![allow(clippy::unwrap_used)]
 
 use crate::net::tcp;
-use crate::net::tcp_queue::Queue;
-use crate::signaling::candidates::Doors;
+use crate::net::tcp_queue::SendQueue;
+use crate::signaling::candidates::Candidates;
 use crate::signaling::publisher_offer;
 use crate::signaling::sdp::Offer;
-use crate::signaling::subscriber_answer::{self, Ours, Ssrcs};
+use crate::signaling::subscriber_answer::{self, LocalParams, Ssrcs};
 use crate::signaling::trickle_ice::Fragment;
-use crate::stream::capture_time::ACT_URI;
-use crate::subscriber::rtcp::{self, Ask};
+use crate::stream::capture_time::ABS_CAPTURE_TIME_URI;
+use crate::subscriber::rtcp::{self, RtcpMessage};
 use crate::testing::fixtures::offer;
-use crate::transport::{Agent, stun};
+use crate::transport::{IceCredentials, stun};
 use forward::Codec;
 use forward::rtp::{Extensions, Header, Stamp, rewrite};
 use forward::trunk::Frame;
@@ -28,7 +28,7 @@ use std::sync::LazyLock;
 
 /// One mutation of a message.
 #[derive(Clone, Debug)]
-enum Edit {
+enum Mutation {
     Change(Index, u8),
     /// Overwrites 16 bits, usually to corrupt a length field.
     Word(Index, u16),
@@ -37,28 +37,28 @@ enum Edit {
     Repeat(Index, usize, usize),
 }
 
-impl Edit {
+impl Mutation {
     fn apply(&self, bytes: &mut Vec<u8>) {
         if bytes.is_empty() {
             return;
         }
         match self {
-            Edit::Change(at, byte) => {
+            Mutation::Change(at, byte) => {
                 let at = at.index(bytes.len());
                 bytes[at] = *byte;
             }
-            Edit::Word(at, word) => {
+            Mutation::Word(at, word) => {
                 let at = at.index(bytes.len());
                 for (place, byte) in bytes[at..].iter_mut().zip(word.to_be_bytes()) {
                     *place = byte;
                 }
             }
-            Edit::Cut(at) => bytes.truncate(at.index(bytes.len())),
-            Edit::Remove(at, length) => {
+            Mutation::Cut(at) => bytes.truncate(at.index(bytes.len())),
+            Mutation::Remove(at, length) => {
                 let at = at.index(bytes.len());
                 bytes.drain(at..bytes.len().min(at + length));
             }
-            Edit::Repeat(at, length, times) => {
+            Mutation::Repeat(at, length, times) => {
                 let at = at.index(bytes.len());
                 let part = bytes[at..bytes.len().min(at + length)].repeat(*times);
                 bytes.splice(at..at, part);
@@ -67,37 +67,37 @@ impl Edit {
     }
 }
 
-fn edit() -> impl Strategy<Value = Edit> {
+fn mutation() -> impl Strategy<Value = Mutation> {
     prop_oneof![
-        (any::<Index>(), any::<u8>()).prop_map(|(at, byte)| Edit::Change(at, byte)),
-        (any::<Index>(), select(vec![0, 1, 3, 0x7fff, 0xffff])).prop_map(|(at, word)| Edit::Word(at, word)),
-        any::<Index>().prop_map(Edit::Cut),
-        (any::<Index>(), 1..40usize).prop_map(|(at, length)| Edit::Remove(at, length)),
-        (any::<Index>(), 1..40usize, 1..40usize).prop_map(|(at, length, times)| Edit::Repeat(at, length, times)),
+        (any::<Index>(), any::<u8>()).prop_map(|(at, byte)| Mutation::Change(at, byte)),
+        (any::<Index>(), select(vec![0, 1, 3, 0x7fff, 0xffff])).prop_map(|(at, word)| Mutation::Word(at, word)),
+        any::<Index>().prop_map(Mutation::Cut),
+        (any::<Index>(), 1..40usize).prop_map(|(at, length)| Mutation::Remove(at, length)),
+        (any::<Index>(), 1..40usize, 1..40usize).prop_map(|(at, length, times)| Mutation::Repeat(at, length, times)),
     ]
 }
 
 /// One of `messages`, with one to four mutations.
-fn nearly(messages: Vec<Vec<u8>>) -> impl Strategy<Value = Vec<u8>> {
-    (select(messages), prop::collection::vec(edit(), 1..5)).prop_map(|(mut bytes, edits)| {
-        edits.iter().for_each(|edit| edit.apply(&mut bytes));
+fn mutated(messages: Vec<Vec<u8>>) -> impl Strategy<Value = Vec<u8>> {
+    (select(messages), prop::collection::vec(mutation(), 1..5)).prop_map(|(mut bytes, mutations)| {
+        mutations.iter().for_each(|mutation| mutation.apply(&mut bytes));
         bytes
     })
 }
 
-fn agent(name: &str) -> Agent {
-    Agent {
+fn agent(name: &str) -> IceCredentials {
+    IceCredentials {
         ufrag: name.into(),
         password: format!("{name}-0123456789abcdefghijk"),
     }
 }
 
-static QUESTION: LazyLock<Vec<u8>> = LazyLock::new(|| stun::question([7; 12], &agent("ours"), &agent("theirs")));
-static ANSWER: LazyLock<Vec<u8>> = LazyLock::new(|| {
+static REQUEST: LazyLock<Vec<u8>> = LazyLock::new(|| stun::binding_request([7; 12], &agent("ours"), &agent("theirs")));
+static RESPONSE: LazyLock<Vec<u8>> = LazyLock::new(|| {
     let from = "192.0.2.1:5000".parse().unwrap();
-    stun::request(&QUESTION)
+    stun::request(&REQUEST)
         .unwrap()
-        .answer(from, &agent("theirs").password)
+        .success_response(from, &agent("theirs").password)
 });
 
 /// The signed part of a STUN message, without its length field.
@@ -107,7 +107,7 @@ fn signed(bytes: &[u8]) -> Vec<u8> {
 }
 
 fn compounds() -> Vec<Vec<u8>> {
-    let report = rtcp::Report {
+    let report = rtcp::SenderInfo {
         ssrc: 9,
         ntp: 1 << 40,
         timestamp: 3,
@@ -182,7 +182,7 @@ fn frames() -> Vec<Vec<u8>> {
             stream,
             track,
             line,
-            legs: vec![3, 4],
+            downtracks: vec![3, 4],
         },
         Frame::Time { asked: 7, read: -8 },
     ];
@@ -196,7 +196,7 @@ fn frames() -> Vec<Vec<u8>> {
 
 fn offers() -> Vec<Vec<u8>> {
     let obs = publisher_offer::tests::obs(publisher_offer::tests::OBS_H264);
-    let extension = format!("a=extmap:5 {ACT_URI}\r\n");
+    let extension = format!("a=extmap:5 {ABS_CAPTURE_TIME_URI}\r\n");
     vec![offer().into(), obs.into(), (offer() + &extension).into()]
 }
 
@@ -205,7 +205,7 @@ fn unframe(mut bytes: &[u8]) -> Vec<Vec<u8>> {
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(async {
         let (mut frames, mut buffer) = (Vec::new(), vec![0; 2_048]);
-        while let Some(length) = tcp::one(&mut bytes, &mut buffer).await {
+        while let Some(length) = tcp::read_frame(&mut bytes, &mut buffer).await {
             frames.push(buffer[..length].to_vec());
         }
         frames
@@ -214,31 +214,31 @@ fn unframe(mut bytes: &[u8]) -> Vec<Vec<u8>> {
 
 proptest! {
     #[test]
-    fn stun_is_authentic_only_as_it_was_signed(question in nearly(vec![QUESTION.clone()]), answer in nearly(vec![ANSWER.clone()])) {
+    fn stun_is_authentic_only_as_it_was_signed(check in mutated(vec![REQUEST.clone()]), response in mutated(vec![RESPONSE.clone()])) {
         let password = agent("theirs").password;
-        if let Some(request) = stun::request(&question)
-            && request.is_authentic(&question, &password)
+        if let Some(request) = stun::request(&check)
+            && request.is_authentic(&check, &password)
         {
             prop_assert_eq!((request.local_ufrag(), request.nominated), ("theirs", false));
-            prop_assert!([&question[..2], &question[4..]].concat().starts_with(&signed(&QUESTION)));
+            prop_assert!([&check[..2], &check[4..]].concat().starts_with(&signed(&REQUEST)));
         }
-        if let Some(number) = stun::answered(&answer, &password) {
+        if let Some(number) = stun::verify_response(&response, &password) {
             prop_assert_eq!(number, [7; 12]);
-            prop_assert!([&answer[..2], &answer[4..]].concat().starts_with(&signed(&ANSWER)));
+            prop_assert!([&response[..2], &response[4..]].concat().starts_with(&signed(&RESPONSE)));
         }
     }
 
     #[test]
-    fn feedback_asks_for_no_more_than_it_has_room_for(bytes in nearly(compounds())) {
-        let asks = rtcp::read(&bytes);
-        let numbers = |ask: &Ask| if let Ask::Nack { numbers, .. } = ask { numbers.len() } else { 1 };
-        let sum: usize = asks.iter().map(numbers).sum();
+    fn feedback_asks_for_no_more_than_it_has_room_for(bytes in mutated(compounds())) {
+        let messages = rtcp::read(&bytes);
+        let numbers = |message: &RtcpMessage| if let RtcpMessage::Nack { numbers, .. } = message { numbers.len() } else { 1 };
+        let sum: usize = messages.iter().map(numbers).sum();
         // A four-byte NACK entry covers at most 17 packets.
         prop_assert!(sum <= bytes.len() / 4 * 17, "{} of {} bytes", sum, bytes.len());
     }
 
     #[test]
-    fn a_packets_parts_lie_inside_and_can_be_sent_on(raw in nearly(packets())) {
+    fn a_packets_parts_lie_inside_and_can_be_sent_on(raw in mutated(packets())) {
         if let Ok(header) = Header::parse(&raw) {
             prop_assert!(header.payload.end <= raw.len());
             let elements: usize = header.elements(&raw).map(|(_, data)| data.len() + 1).sum();
@@ -252,14 +252,14 @@ proptest! {
     }
 
     #[test]
-    fn any_payload_is_looked_at(payload in nearly(payloads())) {
+    fn any_payload_is_looked_at(payload in mutated(payloads())) {
         for codec in Codec::ALL {
             codec.starts_keyframe(&payload);
         }
     }
 
     #[test]
-    fn a_trunks_frame_is_read_as_it_would_be_written(bytes in nearly(frames())) {
+    fn a_trunks_frame_is_read_as_it_would_be_written(bytes in mutated(frames())) {
         if let Some(frame) = Frame::decode(&bytes) {
             let mut out = Vec::new();
             frame.encode(&mut out);
@@ -268,16 +268,16 @@ proptest! {
     }
 
     #[test]
-    fn an_offer_is_refused_or_answered_line_by_line(bytes in nearly(offers())) {
+    fn an_offer_is_refused_or_answered_line_by_line(bytes in mutated(offers())) {
         let text = String::from_utf8_lossy(&bytes);
         let _ = Fragment::parse(&text, 65_536);
         if let Ok(offer) = Offer::parse(&text, 65_536) {
             if publisher_offer::kinds(&offer).is_ok() {
                 let _ = publisher_offer::engine(&publisher_offer::formats(&offer));
             }
-            let doors = Doors { udp: vec!["192.0.2.1:5000".parse().unwrap()], tcp: Vec::new() };
+            let candidates = Candidates { udp: vec!["192.0.2.1:5000".parse().unwrap()], tcp: Vec::new() };
             let (ufrag, password, fingerprint) = ("ours", "9876543210987654321098", "AA:BB");
-            let ours = Ours { ufrag, password, fingerprint, doors: &doors, ssrcs: Ssrcs::from(8), wanted: None };
+            let ours = LocalParams { ufrag, password, fingerprint, candidates: &candidates, ssrcs: Ssrcs::from(8), required_codec: None };
             if let Ok((sdp, _)) = subscriber_answer::answer(&offer, &ours, true) {
                 // Text copied from the offer must not inject lines.
                 let whole = |line: &str| line.as_bytes().get(1) == Some(&b'=') && !line.contains(char::is_control);
@@ -288,12 +288,12 @@ proptest! {
     }
 
     #[test]
-    fn tcp_frames_come_out_as_they_went_in(datagrams in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..60), 0..8), edits in prop::collection::vec(edit(), 0..3)) {
-        let (mut queue, mut bytes) = (Queue::new(4_096), Vec::new());
+    fn tcp_frames_come_out_as_they_went_in(datagrams in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..60), 0..8), mutations in prop::collection::vec(mutation(), 0..3)) {
+        let (mut queue, mut bytes) = (SendQueue::new(4_096), Vec::new());
         prop_assert!(datagrams.iter().all(|datagram| queue.push(datagram)));
         queue.take(&mut bytes);
         prop_assert_eq!(unframe(&bytes), datagrams);
-        edits.iter().for_each(|edit| edit.apply(&mut bytes));
+        mutations.iter().for_each(|mutation| mutation.apply(&mut bytes));
         let read: usize = unframe(&bytes).iter().map(|frame| frame.len() + 2).sum();
         prop_assert!(read <= bytes.len());
     }

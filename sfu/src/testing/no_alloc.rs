@@ -4,11 +4,11 @@
 
 #![allow(clippy::unwrap_used)]
 
-use crate::net::send_batch::{Exit, Outbox};
-use crate::stream::Clock;
-use crate::subscriber::{Batches, Viewer};
-use crate::testing::fixtures::{packet, stage_of, viewer};
-use crate::transport::ice_lite::Identity;
+use crate::net::send_batch::{Egress, SendBatch};
+use crate::stream::MediaClock;
+use crate::subscriber::{ReadCache, Viewer};
+use crate::testing::fixtures::{hub_with_layer, packet, viewer};
+use crate::transport::ice_lite::DtlsIdentity;
 use allocation_counter::measure;
 use std::net::{Ipv4Addr, UdpSocket};
 use std::sync::Arc;
@@ -28,32 +28,32 @@ fn a_forwarded_packet_allocates_nothing() {
 
 fn check(layer: &str) {
     const VIEWERS: u64 = 8;
-    let (stage, live, track, _) = stage_of(layer);
-    let identity = Arc::new(Identity::generate().unwrap());
+    let (hub, live, track, _) = hub_with_layer(layer);
+    let identity = Arc::new(DtlsIdentity::generate().unwrap());
     let theirs = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let ours = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     // The receiver is never read, so it drops packets once its buffer is full.
     ours.set_nonblocking(true).unwrap();
-    let exit = Exit::new(ours).unwrap();
+    let egress = Egress::new(ours).unwrap();
     let to = theirs.local_addr().unwrap();
-    let mut viewers: Vec<Viewer> = (1..=VIEWERS).map(|n| viewer(n, &stage, &identity, to)).collect();
-    let (clock, mut batches, mut outbox) = (Clock(Instant::now()), Batches::default(), Outbox::default());
+    let mut viewers: Vec<Viewer> = (1..=VIEWERS).map(|n| viewer(n, &hub, &identity, to)).collect();
+    let (clock, mut reads, mut send_batch) = (MediaClock(Instant::now()), ReadCache::default(), SendBatch::default());
     let (mut sequence, mut allocated) = (0, 0);
-    for picture in 0..200 {
+    for frame in 0..200 {
         for _ in 0..6 {
-            stage.push(&live, &track, sequence, packet(sequence as u16, sequence == 0));
+            hub.push(&live, &track, sequence, packet(sequence as u16, sequence == 0));
             sequence += 1;
         }
         let counted = measure(|| {
             for viewer in &mut viewers {
-                let pumped = viewer.pump(clock, &mut batches, &mut outbox);
-                assert_eq!(pumped.sent, 6);
-                exit.flush(&mut outbox);
+                let outcome = viewer.send_pending(clock, &mut reads, &mut send_batch);
+                assert_eq!(outcome.sent, 6);
+                egress.flush(&mut send_batch);
             }
-            batches.clear();
+            reads.clear();
         });
         // The first frame grows the buffers.
-        if picture > 0 {
+        if frame > 0 {
             allocated += counted.count_total;
         }
     }

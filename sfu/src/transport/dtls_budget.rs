@@ -25,29 +25,33 @@ const BYTES_MAX: usize = 65_536;
 /// A handshake has about ten fragments.
 const FRAGMENTS_MAX: usize = 512;
 /// Lengths of the DTLS record header and the handshake fragment header.
-const RECORD: usize = 13;
-const FRAGMENT: usize = 12;
+const RECORD_HEADER: usize = 13;
+const FRAGMENT_HEADER: usize = 12;
 const HANDSHAKE: u8 = 22;
 
 /// What one connection has used of its budget.
 #[derive(Debug, Default)]
-pub(crate) struct Ration {
+pub(crate) struct DtlsBudget {
     bytes: usize,
     fragments: usize,
 }
 
-impl Ration {
+impl DtlsBudget {
     /// Charges a DTLS datagram to the budget. Returns whether it may be processed.
-    pub(crate) fn lets(&mut self, datagram: &[u8]) -> bool {
+    pub(crate) fn allows(&mut self, datagram: &[u8]) -> bool {
         self.bytes = self.bytes.saturating_add(datagram.len());
         let mut rest = datagram;
-        while let Some((head, more)) = rest.split_first_chunk::<RECORD>() {
+        while let Some((head, more)) = rest.split_first_chunk::<RECORD_HEADER>() {
             let length = usize::from(u16::from_be_bytes([head[11], head[12]])).min(more.len());
             let (record, next) = more.split_at(length);
             if head[0] == HANDSHAKE {
                 let is_plain = head[3..5] == [0, 0];
                 // Encrypted fragments cannot be counted, so assume as many as fit.
-                let count = if is_plain { fragments(record) } else { length / FRAGMENT };
+                let count = if is_plain {
+                    fragments(record)
+                } else {
+                    length / FRAGMENT_HEADER
+                };
                 self.fragments = self.fragments.saturating_add(count);
             }
             rest = next;
@@ -59,7 +63,7 @@ impl Ration {
 /// Counts a record's fragments as the library does: it skips the whole message's length after each header.
 fn fragments(mut record: &[u8]) -> usize {
     let mut count = 0;
-    while let Some((head, rest)) = record.split_first_chunk::<FRAGMENT>() {
+    while let Some((head, rest)) = record.split_first_chunk::<FRAGMENT_HEADER>() {
         let length = u32::from_be_bytes([0, head[1], head[2], head[3]]) as usize;
         record = rest.get(length..).unwrap_or(&[]);
         count += 1;
@@ -69,15 +73,15 @@ fn fragments(mut record: &[u8]) -> usize {
 
 /// The Tokio runtime, with a DTLS budget on each UDP socket.
 #[derive(Debug)]
-pub(crate) struct Rationed;
+pub(crate) struct BudgetedRuntime;
 
 #[derive(Debug)]
-struct Socket {
+struct BudgetedSocket {
     inner: Arc<dyn AsyncUdpSocket>,
-    ration: Mutex<Ration>,
+    budget: Mutex<DtlsBudget>,
 }
 
-impl AsyncUdpSocket for Socket {
+impl AsyncUdpSocket for BudgetedSocket {
     fn local_addr(&self) -> io::Result<SocketAddr> {
         self.inner.local_addr()
     }
@@ -97,7 +101,7 @@ impl AsyncUdpSocket for Socket {
             for (buffer, meta) in bufs.iter_mut().zip(meta.iter()).take(*count) {
                 let filled = buffer.get_mut(..meta.len).unwrap_or_default();
                 for datagram in filled.chunks_mut(meta.stride.max(1)) {
-                    if matches!(datagram.first(), Some(20..=63)) && !self.ration.lock().lets(datagram) {
+                    if matches!(datagram.first(), Some(20..=63)) && !self.budget.lock().allows(datagram) {
                         // No protocol starts with this byte (RFC 7983), so the demultiplexer discards the datagram.
                         datagram[0] = 0xff;
                     }
@@ -116,31 +120,31 @@ impl AsyncUdpSocket for Socket {
     }
 }
 
-type Later<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-impl Runtime for Rationed {
-    fn spawn(&self, future: Later<'static, ()>) -> Box<dyn JoinHandle> {
+impl Runtime for BudgetedRuntime {
+    fn spawn(&self, future: BoxFuture<'static, ()>) -> Box<dyn JoinHandle> {
         TokioRuntime.spawn(future)
     }
 
-    fn spawn_reactor(&self, pool: usize, future: Later<'static, ()>) -> Box<dyn JoinHandle> {
+    fn spawn_reactor(&self, pool: usize, future: BoxFuture<'static, ()>) -> Box<dyn JoinHandle> {
         TokioRuntime.spawn_reactor(pool, future)
     }
 
     fn wrap_udp_socket(&self, socket: UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
-        let (inner, ration) = (TokioRuntime.wrap_udp_socket(socket)?, Mutex::default());
-        Ok(Arc::new(Socket { inner, ration }))
+        let (inner, budget) = (TokioRuntime.wrap_udp_socket(socket)?, Mutex::default());
+        Ok(Arc::new(BudgetedSocket { inner, budget }))
     }
 
     fn wrap_tcp_listener(&self, listener: TcpListener) -> io::Result<Arc<dyn AsyncTcpListener>> {
         TokioRuntime.wrap_tcp_listener(listener)
     }
 
-    fn connect_tcp<'a>(&'a self, remote: SocketAddr) -> Later<'a, io::Result<Arc<dyn AsyncTcpStream>>> {
+    fn connect_tcp<'a>(&'a self, remote: SocketAddr) -> BoxFuture<'a, io::Result<Arc<dyn AsyncTcpStream>>> {
         TokioRuntime.connect_tcp(remote)
     }
 
-    fn resolve_host<'a>(&'a self, host: &'a str) -> Later<'a, io::Result<Vec<SocketAddr>>> {
+    fn resolve_host<'a>(&'a self, host: &'a str) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
         TokioRuntime.resolve_host(host)
     }
 
@@ -148,7 +152,7 @@ impl Runtime for Rationed {
         TokioRuntime.now()
     }
 
-    fn sleep(&self, duration: Duration) -> Later<'static, ()> {
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
         TokioRuntime.sleep(duration)
     }
 
@@ -160,7 +164,7 @@ impl Runtime for Rationed {
         TokioRuntime.block_on(future);
     }
 
-    fn yield_now(&self) -> Later<'static, ()> {
+    fn yield_now(&self) -> BoxFuture<'static, ()> {
         TokioRuntime.yield_now()
     }
 
@@ -191,8 +195,8 @@ mod tests {
     /// Asserts how many copies of `datagram` the budget allows.
     #[track_caller]
     fn check(datagram: &[u8], expect: usize) {
-        let mut ration = Ration::default();
-        let read = (0..100_000).take_while(|_| ration.lets(datagram)).count();
+        let mut budget = DtlsBudget::default();
+        let read = (0..100_000).take_while(|_| budget.allows(datagram)).count();
         assert_eq!(read, expect);
     }
 
@@ -207,7 +211,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_seller_s_socket_gives_out_no_more_than_the_ration() {
-        let ours = Rationed
+        let ours = BudgetedRuntime
             .wrap_udp_socket(UdpSocket::bind("127.0.0.1:0").unwrap())
             .unwrap();
         let peer = UdpSocket::bind("127.0.0.1:0").unwrap();

@@ -8,14 +8,14 @@
 //! costs more than the encryption, its ICE agent delays the first nomination by half a second, and it hides incoming
 //! NACKs from the caller. This transport uses only that library's `rtc::dtls` and `rtc::srtp`.
 
-use super::path_validation::Way;
-use super::srtp::Gcm;
+use super::path_validation::PathValidator;
+use super::srtp::SrtpGcm;
 use super::stun;
-use super::{Agent, Outgoing, TransportState, ViewerTransport};
+use super::{IceCredentials, OutgoingPacket, TransportState, ViewerTransport};
 use crate::MediaError;
 use crate::net::path::Path;
-use crate::net::send_batch::Outbox;
-use crate::transport::dtls_budget::Ration;
+use crate::net::send_batch::SendBatch;
+use crate::transport::dtls_budget::DtlsBudget;
 use bytes::BytesMut;
 use forward::rtp::{Extensions, rewrite, rewrite_again};
 use rtc::crypto::RTCCryptoProvider;
@@ -37,14 +37,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Placeholder address for the DTLS endpoint. ICE decides the real destination.
-const TUNNEL: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 9);
+const DTLS_PEER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 9);
 /// DTLS retransmission interval. It is short because the peer may not be ready for the first flight.
-const FLIGHT: Duration = Duration::from_millis(100);
+const FLIGHT_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum decrypted RTCP packets queued for the worker.
 const RTCP_MAX: usize = 32;
 
 /// The DTLS certificate that this node presents to all viewers.
-pub(crate) struct Identity {
+pub(crate) struct DtlsIdentity {
     provider: Arc<dyn RTCCryptoProvider>,
     certificate: Certificate,
     /// SHA-256 in SDP notation (`AB:CD:…`).
@@ -55,9 +55,9 @@ fn unavailable(error: impl std::fmt::Display) -> MediaError {
     MediaError::Unavailable(error.to_string())
 }
 
-impl Identity {
+impl DtlsIdentity {
     /// Generates a self-signed certificate, which lasts for the life of the process.
-    pub(crate) fn generate() -> Result<Identity, MediaError> {
+    pub(crate) fn generate() -> Result<DtlsIdentity, MediaError> {
         let provider = rtc::crypto::default_provider().map_err(unavailable)?;
         let certificate =
             Certificate::generate_self_signed(vec!["rushroom".to_string()], provider.crypto()).map_err(unavailable)?;
@@ -67,7 +67,7 @@ impl Identity {
             .ok_or_else(|| unavailable("no certificate"))?;
         let digest = ring::digest::digest(&ring::digest::SHA256, der.as_ref());
         let hex: Vec<String> = digest.as_ref().iter().map(|byte| format!("{byte:02X}")).collect();
-        Ok(Identity {
+        Ok(DtlsIdentity {
             provider,
             certificate,
             fingerprint: hex.join(":"),
@@ -96,7 +96,7 @@ impl Identity {
                 }
             })))
             .with_extended_master_secret(ExtendedMasterSecretType::Require)
-            .with_flight_interval(FLIGHT)
+            .with_flight_interval(FLIGHT_INTERVAL)
             .build(client, None)
             .map_err(unavailable)?;
         Ok(Arc::new(config))
@@ -105,7 +105,7 @@ impl Identity {
 
 struct Keys {
     /// In-place RTP protection for AES-GCM profiles. `None` for AES-CM, which uses `send`.
-    gcm: Option<Gcm>,
+    gcm: Option<SrtpGcm>,
     send: Context,
     receive: Context,
 }
@@ -128,7 +128,7 @@ fn keys(state: &State, provider: &Arc<dyn RTCCryptoProvider>) -> Result<Keys, Er
 
 /// SRTCP replay detection. The library's `srtcp_replay_protection` starts its window at the first index it sees, even a
 /// forged one, and then rejects the viewer's real packets.
-fn seen_feedback() -> ContextOption {
+fn srtcp_replay_detector() -> ContextOption {
     const NUMBER_MAX: u64 = 0x7fff_ffff;
     Box::new(|| Box::new(SlidingWindowDetector::new(64, NUMBER_MAX)))
 }
@@ -144,7 +144,7 @@ impl Keys {
             None,
             crypto,
         )?;
-        let window = (Some(srtp_replay_protection(64)), Some(seen_feedback()));
+        let window = (Some(srtp_replay_protection(64)), Some(srtcp_replay_detector()));
         let receive = Context::new(
             &ours.remote_master_key,
             &ours.remote_master_salt,
@@ -153,7 +153,7 @@ impl Keys {
             window.1,
             crypto,
         )?;
-        let gcm = Gcm::new(crypto, &ours.local_master_key, &ours.local_master_salt);
+        let gcm = SrtpGcm::new(crypto, &ours.local_master_key, &ours.local_master_salt);
         Ok(Keys { gcm, send, receive })
     }
 }
@@ -167,47 +167,47 @@ pub(crate) fn secret(length: usize) -> String {
 }
 
 /// One viewer's ICE, DTLS and SRTP state.
-pub(crate) struct LeanViewer {
-    identity: Arc<Identity>,
-    ours: Agent,
-    theirs: Agent,
+pub(crate) struct IceLiteTransport {
+    identity: Arc<DtlsIdentity>,
+    ours: IceCredentials,
+    theirs: IceCredentials,
     /// The local password from before an ICE restart. It stays valid until the peer nominates a pair with the new one.
-    password_before: Option<String>,
+    previous_password: Option<String>,
     client: bool,
     handshake: Option<Arc<HandshakeConfig>>,
     dtls: Endpoint,
-    ration: Ration,
+    budget: DtlsBudget,
     keys: Option<Keys>,
-    way: Way,
+    validator: PathValidator,
     state: TransportState,
-    heard: Instant,
+    last_received: Instant,
     rtcp: VecDeque<BytesMut>,
 }
 
-impl LeanViewer {
+impl IceLiteTransport {
     /// `fingerprint` is the certificate digest from the viewer's offer, and `client` is this side's DTLS role.
     pub(crate) fn new(
-        identity: Arc<Identity>,
-        (ours, theirs): (Agent, Agent),
+        identity: Arc<DtlsIdentity>,
+        (ours, theirs): (IceCredentials, IceCredentials),
         client: bool,
         fingerprint: [u8; 32],
         now: Instant,
-    ) -> Result<LeanViewer, MediaError> {
+    ) -> Result<IceLiteTransport, MediaError> {
         let handshake = identity.handshake(client, fingerprint)?;
         let server = (!client).then(|| handshake.clone());
-        Ok(LeanViewer {
+        Ok(IceLiteTransport {
             identity,
             ours,
             theirs,
-            password_before: None,
+            previous_password: None,
             client,
             handshake: client.then_some(handshake),
-            dtls: Endpoint::new(TUNNEL, TransportProtocol::UDP, server),
-            ration: Ration::default(),
+            dtls: Endpoint::new(DTLS_PEER, TransportProtocol::UDP, server),
+            budget: DtlsBudget::default(),
             keys: None,
-            way: Way::default(),
-            state: TransportState::Joining,
-            heard: now,
+            validator: PathValidator::default(),
+            state: TransportState::Handshaking,
+            last_received: now,
             rtcp: VecDeque::new(),
         })
     }
@@ -215,7 +215,7 @@ impl LeanViewer {
     /// A connected transport with fixed keys, for tests and benchmarks.
     #[cfg(any(test, feature = "bench"))]
     #[allow(clippy::unwrap_used)]
-    pub(crate) fn opened(identity: Arc<Identity>, remote: SocketAddr) -> LeanViewer {
+    pub(crate) fn connected(identity: Arc<DtlsIdentity>, remote: SocketAddr) -> IceLiteTransport {
         let mut config = SrtpConfig {
             profile: ProtectionProfile::AeadAes128Gcm,
             ..SrtpConfig::default()
@@ -223,62 +223,62 @@ impl LeanViewer {
         let material = vec![7; config.keying_material_len()];
         config.set_session_keys_from_keying_material(&material, true).unwrap();
         let keys = Keys::new(&config, &identity.provider).unwrap();
-        let mut viewer = LeanViewer::new(identity, Default::default(), true, [0; 32], Instant::now()).unwrap();
-        viewer.way.checked(remote.into(), true, [0; 12]);
+        let mut viewer = IceLiteTransport::new(identity, Default::default(), true, [0; 32], Instant::now()).unwrap();
+        viewer.validator.on_check(remote.into(), true, [0; 12]);
         (viewer.keys, viewer.state) = (Some(keys), TransportState::Open);
         viewer
     }
 
-    fn check(&mut self, now: Instant, from: Path, bytes: &[u8], out: &mut Outbox) -> bool {
+    fn on_stun(&mut self, now: Instant, from: Path, bytes: &[u8], out: &mut SendBatch) -> bool {
         let Some(request) = stun::request(bytes) else {
-            let answered = stun::answered(bytes, &self.theirs.password);
-            return answered.is_some_and(|number| self.way.answered(from, number));
+            let response = stun::verify_response(bytes, &self.theirs.password);
+            return response.is_some_and(|transaction| self.validator.on_response(from, transaction));
         };
         let new = request.is_authentic(bytes, &self.ours.password);
         // During an ICE restart, the old pair stays in use and still receives consent checks.
-        let before = self.password_before.as_ref().filter(|_| !new);
+        let before = self.previous_password.as_ref().filter(|_| !new);
         let Some(password) = before.or(new.then_some(&self.ours.password)) else {
             return false;
         };
         if !new && !request.is_authentic(bytes, password) {
             return false;
         }
-        self.heard = now;
-        out.push(from, &request.answer(from.peer(), password));
+        self.last_received = now;
+        out.push(from, &request.success_response(from.peer(), password));
         if new && request.nominated {
-            self.password_before = None;
+            self.previous_password = None;
         }
-        let question = self.way.checked(from, new && request.nominated, rand::random());
-        if let Some(number) = question {
-            out.push(from, &stun::question(number, &self.ours, &self.theirs));
+        let challenge = self.validator.on_check(from, new && request.nominated, rand::random());
+        if let Some(transaction) = challenge {
+            out.push(from, &stun::binding_request(transaction, &self.ours, &self.theirs));
         }
         if let Some(handshake) = self.handshake.take() {
-            if self.dtls.connect(now, TUNNEL, handshake, None).is_err() {
+            if self.dtls.connect(now, DTLS_PEER, handshake, None).is_err() {
                 self.state = TransportState::Closed;
             }
             self.flush(out);
         }
         // During the handshake any checked path is accepted. Afterwards a path must have been validated.
-        self.state == TransportState::Joining || self.way.path() == Some(from)
+        self.state == TransportState::Handshaking || self.validator.path() == Some(from)
     }
 
-    fn flush(&mut self, out: &mut Outbox) {
+    fn flush(&mut self, out: &mut SendBatch) {
         while let Some(transmit) = self.dtls.poll_transmit() {
-            if let Some(remote) = self.way.path() {
+            if let Some(remote) = self.validator.path() {
                 out.push(remote, &transmit.message);
             }
         }
     }
 
-    fn dtls(&mut self, now: Instant, bytes: &[u8], out: &mut Outbox) {
-        if (self.client && self.handshake.is_some()) || !self.ration.lets(bytes) {
+    fn on_dtls(&mut self, now: Instant, bytes: &[u8], out: &mut SendBatch) {
+        if (self.client && self.handshake.is_some()) || !self.budget.allows(bytes) {
             return;
         }
-        match self.dtls.read(now, TUNNEL, None, BytesMut::from(bytes)) {
+        match self.dtls.read(now, DTLS_PEER, None, BytesMut::from(bytes)) {
             Ok(events) => {
                 for event in events {
                     match event {
-                        EndpointEvent::HandshakeComplete => self.open(),
+                        EndpointEvent::HandshakeComplete => self.on_handshake_complete(),
                         EndpointEvent::PeerClosed => self.state = TransportState::Closed,
                         _ => {}
                     }
@@ -287,7 +287,7 @@ impl LeanViewer {
             Err(error) => {
                 tracing::debug!(%error, "a viewer's DTLS failed");
                 // Only a handshake fails on a bad datagram. An open connection ignores it.
-                if self.state == TransportState::Joining && !matches!(error, Error::ErrInvalidPacketLength) {
+                if self.state == TransportState::Handshaking && !matches!(error, Error::ErrInvalidPacketLength) {
                     self.state = TransportState::Closed;
                 }
             }
@@ -295,10 +295,10 @@ impl LeanViewer {
         self.flush(out);
     }
 
-    fn open(&mut self) {
+    fn on_handshake_complete(&mut self) {
         let keys = self
             .dtls
-            .get_connection_state(TUNNEL)
+            .get_connection_state(DTLS_PEER)
             .map(|state| keys(state, &self.identity.provider));
         match keys {
             Some(Ok(keys)) => {
@@ -310,17 +310,17 @@ impl LeanViewer {
     }
 }
 
-impl ViewerTransport for LeanViewer {
-    fn receive(&mut self, now: Instant, from: Path, bytes: &[u8], out: &mut Outbox) -> bool {
+impl ViewerTransport for IceLiteTransport {
+    fn receive(&mut self, now: Instant, from: Path, bytes: &[u8], out: &mut SendBatch) -> bool {
         match bytes.first() {
-            Some(0..=3) => return self.check(now, from, bytes, out),
-            Some(20..=63) if self.state != TransportState::Closed => self.dtls(now, bytes, out),
+            Some(0..=3) => return self.on_stun(now, from, bytes, out),
+            Some(20..=63) if self.state != TransportState::Closed => self.on_dtls(now, bytes, out),
             Some(128..=191) => {
                 if let Some(keys) = &mut self.keys
                     && self.rtcp.len() < RTCP_MAX
                     && let Ok(plain) = keys.receive.decrypt_rtcp(bytes)
                 {
-                    self.heard = now;
+                    self.last_received = now;
                     self.rtcp.push_back(plain);
                 }
             }
@@ -329,10 +329,10 @@ impl ViewerTransport for LeanViewer {
         false
     }
 
-    fn timeout(&mut self, now: Instant, out: &mut Outbox) {
-        if self.dtls.get_connection_state(TUNNEL).is_some()
-            && self.dtls.handle_timeout(TUNNEL, now).is_err()
-            && self.state == TransportState::Joining
+    fn timeout(&mut self, now: Instant, out: &mut SendBatch) {
+        if self.dtls.get_connection_state(DTLS_PEER).is_some()
+            && self.dtls.handle_timeout(DTLS_PEER, now).is_err()
+            && self.state == TransportState::Handshaking
         {
             self.state = TransportState::Closed;
         }
@@ -340,50 +340,50 @@ impl ViewerTransport for LeanViewer {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        self.dtls.poll_timeout(&TUNNEL)
+        self.dtls.poll_timeout(&DTLS_PEER)
     }
 
     fn state(&self) -> TransportState {
         self.state
     }
 
-    fn heard(&self) -> Instant {
-        self.heard
+    fn last_received(&self) -> Instant {
+        self.last_received
     }
 
     fn next_rtcp(&mut self) -> Option<BytesMut> {
         self.rtcp.pop_front()
     }
 
-    fn send_rtp(&mut self, packet: Outgoing<'_>, out: &mut Outbox) -> bool {
-        let (Some(keys), Some(remote)) = (&mut self.keys, self.way.path()) else {
+    fn send_rtp(&mut self, packet: OutgoingPacket<'_>, out: &mut SendBatch) -> bool {
+        let (Some(keys), Some(remote)) = (&mut self.keys, self.validator.path()) else {
             return false;
         };
-        let Outgoing {
+        let OutgoingPacket {
             stored,
             stamp,
             index,
-            again,
+            rtx_sequence,
             codec,
             pictures,
         } = packet;
         out.write(remote, |out| {
             let start = out.len();
             let (raw, read) = (&stored.raw, &stored.header);
-            let header = match again {
+            let header = match rtx_sequence {
                 None => rewrite(raw, read, stamp, &Extensions::NONE, out),
                 Some(first) => rewrite_again(raw, read, stamp, first, out),
             };
             // An RTX payload starts with the original sequence number.
-            let payload = start + header + if again.is_some() { 2 } else { 0 };
+            let payload = start + header + if rtx_sequence.is_some() { 2 } else { 0 };
             pictures.apply(codec, &mut out[payload..]);
             match &mut keys.gcm {
-                Some(gcm) => gcm.seal(out, start, header, index),
+                Some(gcm) => gcm.protect(out, start, header, index),
                 None => {
-                    let sealed = keys.send.encrypt_rtp(&out[start..]);
+                    let protected = keys.send.encrypt_rtp(&out[start..]);
                     out.truncate(start);
-                    sealed.is_ok_and(|sealed| {
-                        out.extend_from_slice(&sealed);
+                    protected.is_ok_and(|protected| {
+                        out.extend_from_slice(&protected);
                         true
                     })
                 }
@@ -391,20 +391,20 @@ impl ViewerTransport for LeanViewer {
         })
     }
 
-    fn send_rtcp(&mut self, packet: &[u8], out: &mut Outbox) {
-        if let (Some(keys), Some(remote)) = (&mut self.keys, self.way.path())
-            && let Ok(sealed) = keys.send.encrypt_rtcp(packet)
+    fn send_rtcp(&mut self, packet: &[u8], out: &mut SendBatch) {
+        if let (Some(keys), Some(remote)) = (&mut self.keys, self.validator.path())
+            && let Ok(protected) = keys.send.encrypt_rtcp(packet)
         {
-            out.push(remote, &sealed);
+            out.push(remote, &protected);
         }
     }
 
-    fn restart(&mut self, ours: Agent, theirs: Agent) {
-        self.password_before = Some(std::mem::replace(&mut self.ours, ours).password);
+    fn restart(&mut self, ours: IceCredentials, theirs: IceCredentials) {
+        self.previous_password = Some(std::mem::replace(&mut self.ours, ours).password);
         self.theirs = theirs;
     }
 
-    fn close(&mut self, now: Instant, out: &mut Outbox) {
+    fn close(&mut self, now: Instant, out: &mut SendBatch) {
         let _ = self.dtls.close(now);
         self.flush(out);
         self.state = TransportState::Closed;

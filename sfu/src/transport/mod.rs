@@ -11,8 +11,8 @@ mod srtp;
 pub(crate) mod stun;
 
 use crate::net::path::Path;
-use crate::net::send_batch::Outbox;
-use crate::stream::Stored;
+use crate::net::send_batch::SendBatch;
+use crate::stream::StoredPacket;
 use bytes::BytesMut;
 use forward::Codec;
 use forward::pictures::Shift;
@@ -21,13 +21,13 @@ use std::time::Instant;
 
 /// A cached packet with the rewrites to apply for one viewer.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Outgoing<'a> {
-    pub(crate) stored: &'a Stored,
+pub(crate) struct OutgoingPacket<'a> {
+    pub(crate) stored: &'a StoredPacket,
     pub(crate) stamp: Stamp,
     /// The SRTP packet index: the outgoing sequence number, extended by its rollover counter.
     pub(crate) index: u64,
     /// For an RTX packet, the original sequence number.
-    pub(crate) again: Option<u16>,
+    pub(crate) rtx_sequence: Option<u16>,
     pub(crate) codec: Codec,
     /// Offsets for the picture ids in the payload.
     pub(crate) pictures: Shift,
@@ -35,7 +35,7 @@ pub(crate) struct Outgoing<'a> {
 
 /// An ICE agent's username fragment and password.
 #[derive(Clone, Default)]
-pub(crate) struct Agent {
+pub(crate) struct IceCredentials {
     pub(crate) ufrag: String,
     pub(crate) password: String,
 }
@@ -44,7 +44,7 @@ pub(crate) struct Agent {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum TransportState {
     /// ICE or DTLS is in progress.
-    Joining,
+    Handshaking,
     /// SRTP keys are established.
     Open,
     /// Closed by either side, or the handshake failed.
@@ -54,23 +54,23 @@ pub(crate) enum TransportState {
 /// One viewer's encrypted connection.
 pub(crate) trait ViewerTransport: Send {
     /// Handles a datagram. Returns true if it authenticated `from` as a path to this viewer.
-    fn receive(&mut self, now: Instant, from: Path, bytes: &[u8], out: &mut Outbox) -> bool;
+    fn receive(&mut self, now: Instant, from: Path, bytes: &[u8], out: &mut SendBatch) -> bool;
     /// Runs the timers. Call it when `deadline` has passed.
-    fn timeout(&mut self, now: Instant, out: &mut Outbox);
+    fn timeout(&mut self, now: Instant, out: &mut SendBatch);
     /// When `timeout` is next due.
     fn deadline(&self) -> Option<Instant>;
     fn state(&self) -> TransportState;
     /// When the last authenticated packet arrived.
-    fn heard(&self) -> Instant;
+    fn last_received(&self) -> Instant;
     /// The next decrypted compound RTCP packet.
     fn next_rtcp(&mut self) -> Option<BytesMut>;
     /// Rewrites, encrypts and queues an RTP packet, and returns whether it succeeded. Must not allocate, except to grow
     /// `out`.
-    fn send_rtp(&mut self, packet: Outgoing<'_>, out: &mut Outbox) -> bool;
+    fn send_rtp(&mut self, packet: OutgoingPacket<'_>, out: &mut SendBatch) -> bool;
     /// Encrypts and queues a compound RTCP packet.
-    fn send_rtcp(&mut self, packet: &[u8], out: &mut Outbox);
+    fn send_rtcp(&mut self, packet: &[u8], out: &mut SendBatch);
     /// Switches to the credentials of an ICE restart.
-    fn restart(&mut self, ours: Agent, theirs: Agent);
+    fn restart(&mut self, ours: IceCredentials, theirs: IceCredentials);
     /// Sends a DTLS `close_notify` and closes the transport.
-    fn close(&mut self, now: Instant, out: &mut Outbox);
+    fn close(&mut self, now: Instant, out: &mut SendBatch);
 }

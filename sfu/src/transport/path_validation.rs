@@ -16,44 +16,44 @@ use crate::net::path::Path;
 
 /// The selected path, and the nominated path that may replace it.
 #[derive(Debug, Default)]
-pub(crate) struct Way {
-    taken: Option<Path>,
+pub(crate) struct PathValidator {
+    selected: Option<Path>,
     /// The path under validation and the transaction id of its challenge.
-    asked: Option<(Path, [u8; 12])>,
+    challenge: Option<(Path, [u8; 12])>,
 }
 
-impl Way {
+impl PathValidator {
     /// The selected path.
     pub(crate) fn path(&self) -> Option<Path> {
-        self.taken
+        self.selected
     }
 
     /// Handles an authenticated check. Returns the transaction id of the challenge to send, if one is needed: the
     /// pending one for this path, or else `transaction`.
-    pub(crate) fn checked(&mut self, from: Path, chosen: bool, number: [u8; 12]) -> Option<[u8; 12]> {
-        if self.taken.is_none() {
-            self.taken = Some(from);
+    pub(crate) fn on_check(&mut self, from: Path, nominated: bool, transaction: [u8; 12]) -> Option<[u8; 12]> {
+        if self.selected.is_none() {
+            self.selected = Some(from);
         }
-        if !chosen {
+        if !nominated {
             return None;
         }
-        if self.taken == Some(from) {
-            self.asked = None;
+        if self.selected == Some(from) {
+            self.challenge = None;
             return None;
         }
-        let before = self.asked.filter(|(path, _)| *path == from);
-        let (_, number) = *self.asked.insert(before.unwrap_or((from, number)));
-        Some(number)
+        let before = self.challenge.filter(|(path, _)| *path == from);
+        let (_, transaction) = *self.challenge.insert(before.unwrap_or((from, transaction)));
+        Some(transaction)
     }
 
     /// Handles an authenticated response. If it matches the pending challenge and its path, selects that path and
     /// returns true.
-    pub(crate) fn answered(&mut self, from: Path, number: [u8; 12]) -> bool {
-        let ours = self.asked == Some((from, number));
-        if ours {
-            (self.taken, self.asked) = (Some(from), None);
+    pub(crate) fn on_response(&mut self, from: Path, transaction: [u8; 12]) -> bool {
+        let matches = self.challenge == Some((from, transaction));
+        if matches {
+            (self.selected, self.challenge) = (Some(from), None);
         }
-        ours
+        matches
     }
 }
 
@@ -69,37 +69,37 @@ mod tests {
     }
 
     /// A validator that has selected port 1 and is validating port 2.
-    fn asked() -> Way {
-        let mut way = Way::default();
-        assert_eq!(way.checked(udp(1), false, FIRST), None, "the first is taken");
-        assert_eq!(way.checked(udp(2), false, FIRST), None, "it only looks around");
-        assert_eq!(way.checked(udp(2), true, FIRST), Some(FIRST));
-        assert_eq!(way.path(), Some(udp(1)));
-        way
+    fn validating() -> PathValidator {
+        let mut validator = PathValidator::default();
+        assert_eq!(validator.on_check(udp(1), false, FIRST), None, "the first is taken");
+        assert_eq!(validator.on_check(udp(2), false, FIRST), None, "it only looks around");
+        assert_eq!(validator.on_check(udp(2), true, FIRST), Some(FIRST));
+        assert_eq!(validator.path(), Some(udp(1)));
+        validator
     }
 
     #[test]
     fn another_way_is_taken_when_it_answered() {
-        let mut way = asked();
+        let mut validator = validating();
         assert_eq!(
-            way.checked(udp(2), true, SECOND),
+            validator.on_check(udp(2), true, SECOND),
             Some(FIRST),
             "the question is the same"
         );
-        for (from, number) in [(udp(2), SECOND), (udp(1), FIRST), (udp(3), FIRST)] {
-            assert!(!way.answered(from, number), "{from:?} {number:?}");
-            assert_eq!(way.path(), Some(udp(1)));
+        for (from, transaction) in [(udp(2), SECOND), (udp(1), FIRST), (udp(3), FIRST)] {
+            assert!(!validator.on_response(from, transaction), "{from:?} {transaction:?}");
+            assert_eq!(validator.path(), Some(udp(1)));
         }
-        assert!(way.answered(udp(2), FIRST));
-        assert_eq!(way.path(), Some(udp(2)));
-        assert!(!way.answered(udp(2), FIRST), "an answer counts once");
+        assert!(validator.on_response(udp(2), FIRST));
+        assert_eq!(validator.path(), Some(udp(2)));
+        assert!(!validator.on_response(udp(2), FIRST), "an answer counts once");
     }
 
     #[test]
     fn the_old_way_may_be_chosen_again() {
-        let mut way = asked();
-        assert_eq!(way.checked(udp(1), true, SECOND), None);
-        assert!(!way.answered(udp(2), FIRST), "it changed its mind");
-        assert_eq!(way.path(), Some(udp(1)));
+        let mut validator = validating();
+        assert_eq!(validator.on_check(udp(1), true, SECOND), None);
+        assert!(!validator.on_response(udp(2), FIRST), "it changed its mind");
+        assert_eq!(validator.path(), Some(udp(1)));
     }
 }

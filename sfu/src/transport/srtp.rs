@@ -13,7 +13,7 @@ const SALT: usize = 12;
 const TAG: usize = 16;
 
 /// The sending half of SRTP with AES-GCM.
-pub(crate) struct Gcm {
+pub(crate) struct SrtpGcm {
     cipher: Box<dyn AeadCipher>,
     salt: [u8; SALT],
 }
@@ -35,10 +35,10 @@ fn derive(crypto: &dyn RTCCrypto, key: &[u8], salt: &[u8; SALT], label: u8, out:
     Ok(())
 }
 
-impl Gcm {
+impl SrtpGcm {
     /// Takes a master key of 16 or 32 bytes and a master salt of 12. Returns `None` for other lengths, or if AES is
     /// unavailable.
-    pub(crate) fn new(crypto: &dyn RTCCrypto, key: &[u8], salt: &[u8]) -> Option<Gcm> {
+    pub(crate) fn new(crypto: &dyn RTCCrypto, key: &[u8], salt: &[u8]) -> Option<SrtpGcm> {
         let algorithm = match key.len() {
             16 => AeadAlgorithm::Aes128Gcm,
             32 => AeadAlgorithm::Aes256Gcm,
@@ -51,25 +51,28 @@ impl Gcm {
         let mut salt = [0; SALT];
         derive(crypto, key, master, LABEL_SALT, &mut salt).ok()?;
         let cipher = crypto.new_aead(algorithm, session).ok()?;
-        Some(Gcm { cipher, salt })
+        Some(SrtpGcm { cipher, salt })
     }
 
     /// Encrypts the packet at `out[start..]`, leaving `header` bytes in the clear, and appends the tag. `index` is the
     /// packet index (RFC 3711, section 3.3.1), whose low 16 bits are in the header. Returns false on failure.
     ///
     /// An index must never be reused for different bytes: nonce reuse breaks AES-GCM.
-    pub(crate) fn seal(&mut self, out: &mut Vec<u8>, start: usize, header: usize, index: u64) -> bool {
+    pub(crate) fn protect(&mut self, out: &mut Vec<u8>, start: usize, header: usize, index: u64) -> bool {
         let mut nonce = self.salt;
         let packet = &mut out[start..];
         let (head, payload) = packet.split_at_mut(header);
-        let cycles = ((index >> 16) as u32).to_be_bytes();
+        let rollovers = ((index >> 16) as u32).to_be_bytes();
         // The IV is the salt XOR two zero bytes, SSRC, rollover counter and sequence number.
-        let place = head[8..12].iter().chain(&cycles).chain(&head[2..4]);
-        nonce[2..].iter_mut().zip(place).for_each(|(byte, with)| *byte ^= with);
+        let iv_fields = head[8..12].iter().chain(&rollovers).chain(&head[2..4]);
+        nonce[2..]
+            .iter_mut()
+            .zip(iv_fields)
+            .for_each(|(byte, with)| *byte ^= with);
         let mut tag = [0; TAG];
-        let sealed = self.cipher.seal_in_place(&nonce, head, payload, &mut tag).is_ok();
+        let protected = self.cipher.seal_in_place(&nonce, head, payload, &mut tag).is_ok();
         out.extend_from_slice(&tag);
-        sealed
+        protected
     }
 }
 
@@ -85,7 +88,7 @@ mod tests {
     fn check(key: &[u8], profile: ProtectionProfile, indexes: &[u64]) {
         let provider = rtc::crypto::default_provider().unwrap();
         let salt = [0x5a; SALT];
-        let mut ours = Gcm::new(provider.crypto(), key, &salt).unwrap();
+        let mut ours = SrtpGcm::new(provider.crypto(), key, &salt).unwrap();
         let mut theirs = Context::new(key, &salt, profile, None, None, provider.crypto()).unwrap();
         for index in indexes {
             let mut plain = vec![0x80, 0xe0, 0, 0, 1, 2, 3, 4, 9, 8, 7, 6];
@@ -93,24 +96,28 @@ mod tests {
             plain.extend_from_slice(format!("picture {index}").as_bytes());
             let mut out = b"before".to_vec();
             out.extend_from_slice(&plain);
-            assert!(ours.seal(&mut out, 6, 12, *index));
+            assert!(ours.protect(&mut out, 6, 12, *index));
             assert_eq!((&out[..6], out.len()), (&b"before"[..], 6 + plain.len() + TAG));
-            let opened = theirs.decrypt_rtp(&out[6..]).unwrap();
-            assert_eq!(opened, plain, "index {index}");
+            let decrypted = theirs.decrypt_rtp(&out[6..]).unwrap();
+            assert_eq!(decrypted, plain, "index {index}");
         }
     }
 
     #[test]
     fn another_implementation_opens_what_we_seal() {
-        let turn = 1 << 16;
+        let rollover = 1 << 16;
         for (key, profile) in [
             (&[7u8; 16][..], ProtectionProfile::AeadAes128Gcm),
             (&[7u8; 32][..], ProtectionProfile::AeadAes256Gcm),
         ] {
             check(key, profile, &[0, 1, 2]);
-            check(key, profile, &[turn - 3, turn - 2, turn - 1, turn, turn + 1]);
+            check(
+                key,
+                profile,
+                &[rollover - 3, rollover - 2, rollover - 1, rollover, rollover + 1],
+            );
             // A retransmission across the rollover.
-            check(key, profile, &[turn - 2, turn, turn - 1, turn + 1]);
+            check(key, profile, &[rollover - 2, rollover, rollover - 1, rollover + 1]);
         }
     }
 
@@ -118,7 +125,7 @@ mod tests {
     fn keys_of_another_size_are_refused() {
         let provider = rtc::crypto::default_provider().unwrap();
         for (key, salt) in [(15, 12), (0, 12), (33, 12), (16, 14), (16, 0)] {
-            let gcm = Gcm::new(provider.crypto(), &vec![0; key], &vec![0; salt]);
+            let gcm = SrtpGcm::new(provider.crypto(), &vec![0; key], &vec![0; salt]);
             assert!(gcm.is_none(), "{key} and {salt}");
         }
     }

@@ -3,12 +3,12 @@
 //! The remote full agent runs the checks, nominates a pair and refreshes consent. This side authenticates its binding
 //! requests and responds immediately, which keeps joins fast. It sends requests of its own only for `path_validation`.
 
-use super::Agent;
+use super::IceCredentials;
 use ring::hmac;
 use std::net::{IpAddr, SocketAddr};
 
 const COOKIE: [u8; 4] = [0x21, 0x12, 0xa4, 0x42];
-const HEAD: usize = 20;
+const HEADER_LEN: usize = 20;
 const BINDING_REQUEST: u16 = 0x0001;
 const BINDING_SUCCESS: u16 = 0x0101;
 const USERNAME: u16 = 0x0006;
@@ -19,7 +19,7 @@ const USE_CANDIDATE: u16 = 0x0025;
 const FINGERPRINT: u16 = 0x8028;
 const ICE_CONTROLLED: u16 = 0x8029;
 /// HMAC-SHA1 length.
-const MAC: usize = 20;
+const MAC_LEN: usize = 20;
 
 /// A binding request that borrows from its datagram.
 #[derive(Debug, PartialEq, Eq)]
@@ -35,17 +35,17 @@ pub(crate) struct Request<'a> {
 
 /// Whether the datagram looks like STUN (RFC 7983).
 pub(crate) fn is_stun(bytes: &[u8]) -> bool {
-    bytes.len() >= HEAD && bytes[0] < 4 && bytes[4..8] == COOKIE
+    bytes.len() >= HEADER_LEN && bytes[0] < 4 && bytes[4..8] == COOKIE
 }
 
 /// Whether this is a binding success response. It has no username, so it must be routed by its source address.
-pub(crate) fn is_answer(bytes: &[u8]) -> bool {
+pub(crate) fn is_response(bytes: &[u8]) -> bool {
     bytes.starts_with(&BINDING_SUCCESS.to_be_bytes())
 }
 
 /// Encodes a binding request to the agent `theirs`. `PRIORITY` is mandatory but unused, as the remote agent is
 /// controlling.
-pub(crate) fn question(transaction: [u8; 12], ours: &Agent, theirs: &Agent) -> Vec<u8> {
+pub(crate) fn binding_request(transaction: [u8; 12], ours: &IceCredentials, theirs: &IceCredentials) -> Vec<u8> {
     let mut out = head(BINDING_REQUEST, transaction);
     attribute(
         &mut out,
@@ -59,7 +59,7 @@ pub(crate) fn question(transaction: [u8; 12], ours: &Agent, theirs: &Agent) -> V
 }
 
 /// The transaction id of a success response, if it is authenticated with `password`.
-pub(crate) fn answered(bytes: &[u8], password: &str) -> Option<[u8; 12]> {
+pub(crate) fn verify_response(bytes: &[u8], password: &str) -> Option<[u8; 12]> {
     let read = read(bytes, BINDING_SUCCESS)?;
     is_signed(bytes, read.integrity_at?, password).then_some(read.transaction)
 }
@@ -88,11 +88,11 @@ fn read(bytes: &[u8], kind: u16) -> Option<Message<'_>> {
         return None;
     }
     let length = usize::from(u16::from_be_bytes([bytes[2], bytes[3]]));
-    if length + HEAD != bytes.len() || length % 4 != 0 {
+    if length + HEADER_LEN != bytes.len() || length % 4 != 0 {
         return None;
     }
     let (mut username, mut nominated, mut integrity_at) = (None, false, None);
-    let mut at = HEAD;
+    let mut at = HEADER_LEN;
     while at + 4 <= bytes.len() && integrity_at.is_none() {
         let kind = u16::from_be_bytes([bytes[at], bytes[at + 1]]);
         let length = usize::from(u16::from_be_bytes([bytes[at + 2], bytes[at + 3]]));
@@ -100,12 +100,12 @@ fn read(bytes: &[u8], kind: u16) -> Option<Message<'_>> {
         match kind {
             USERNAME => username = Some(std::str::from_utf8(value).ok()?),
             USE_CANDIDATE => nominated = true,
-            MESSAGE_INTEGRITY if length == MAC => integrity_at = Some(at),
+            MESSAGE_INTEGRITY if length == MAC_LEN => integrity_at = Some(at),
             _ => {}
         }
         at += 4 + length.next_multiple_of(4);
     }
-    let transaction: [u8; 12] = bytes.get(8..HEAD)?.try_into().ok()?;
+    let transaction: [u8; 12] = bytes.get(8..HEADER_LEN)?.try_into().ok()?;
     Some(Message {
         transaction,
         username,
@@ -116,7 +116,7 @@ fn read(bytes: &[u8], kind: u16) -> Option<Message<'_>> {
 
 /// Verifies `MESSAGE-INTEGRITY`.
 fn is_signed(bytes: &[u8], integrity_at: usize, password: &str) -> bool {
-    let Some(mac) = bytes.get(integrity_at + 4..integrity_at + 4 + MAC) else {
+    let Some(mac) = bytes.get(integrity_at + 4..integrity_at + 4 + MAC_LEN) else {
         return false;
     };
     let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, password.as_bytes());
@@ -135,7 +135,7 @@ impl Request<'_> {
     }
 
     /// Encodes the success response, with `from` as the mapped address.
-    pub(crate) fn answer(&self, from: SocketAddr, password: &str) -> Vec<u8> {
+    pub(crate) fn success_response(&self, from: SocketAddr, password: &str) -> Vec<u8> {
         let mut out = head(BINDING_SUCCESS, self.transaction);
         attribute(&mut out, XOR_MAPPED_ADDRESS, &self.xor_address(from));
         sign(&mut out, password);
@@ -185,14 +185,14 @@ fn attribute(out: &mut Vec<u8>, kind: u16, value: &[u8]) {
 
 /// Sets the length field as if `more` bytes were already appended.
 fn set_length(out: &mut [u8], more: usize) {
-    let length = ((out.len() - HEAD + more) as u16).to_be_bytes();
+    let length = ((out.len() - HEADER_LEN + more) as u16).to_be_bytes();
     out[2..4].copy_from_slice(&length);
 }
 
 /// The input of the HMAC: everything before `MESSAGE-INTEGRITY`, with a length field that includes that attribute.
 fn signed_part(bytes: &[u8], integrity_at: usize) -> Vec<u8> {
     let mut signed = bytes[..integrity_at].to_vec();
-    set_length(&mut signed, 4 + MAC);
+    set_length(&mut signed, 4 + MAC_LEN);
     signed
 }
 
@@ -251,7 +251,7 @@ mod tests {
     fn another_implementation_reads_our_answer() {
         for from in ["192.0.2.1:32853", "[2001:db8::1]:5"] {
             let from: SocketAddr = from.parse().unwrap();
-            let bytes = request(&SAMPLE).unwrap().answer(from, PASSWORD);
+            let bytes = request(&SAMPLE).unwrap().success_response(from, PASSWORD);
             let mut message = rtc::stun::message::Message::new();
             message.raw = bytes.clone();
             message.decode().unwrap();

@@ -8,58 +8,58 @@ use std::collections::HashMap;
 
 /// Viewer counts per worker, in total and per auction.
 #[derive(Debug)]
-pub(crate) struct Spread {
-    all: Vec<u64>,
+pub(crate) struct WorkerBalancer {
+    totals: Vec<u64>,
     auctions: HashMap<String, Vec<u64>>,
-    strained: Vec<bool>,
+    overloaded: Vec<bool>,
 }
 
-impl Spread {
+impl WorkerBalancer {
     /// Balances over at least one worker.
-    pub(crate) fn new(lanes: usize) -> Spread {
-        Spread {
-            all: vec![0; lanes.max(1)],
+    pub(crate) fn new(workers: usize) -> WorkerBalancer {
+        WorkerBalancer {
+            totals: vec![0; workers.max(1)],
             auctions: HashMap::new(),
-            strained: vec![false; lanes.max(1)],
+            overloaded: vec![false; workers.max(1)],
         }
     }
 
-    pub(crate) fn strain(&mut self, lane: usize, is_strained: bool) {
-        self.strained[lane] = is_strained;
+    pub(crate) fn set_overloaded(&mut self, worker: usize, is_overloaded: bool) {
+        self.overloaded[worker] = is_overloaded;
     }
 
     /// Whether every worker is overloaded.
-    pub(crate) fn is_strained(&self) -> bool {
-        self.strained.iter().all(|strained| *strained)
+    pub(crate) fn is_overloaded(&self) -> bool {
+        self.overloaded.iter().all(|overloaded| *overloaded)
     }
 
     /// Picks the worker for a new viewer of `auction`.
-    pub(crate) fn come(&mut self, auction: &str) -> usize {
-        let Spread {
-            all,
+    pub(crate) fn assign(&mut self, auction: &str) -> usize {
+        let WorkerBalancer {
+            totals,
             auctions,
-            strained,
+            overloaded,
         } = self;
-        let here = auctions.entry(auction.into()).or_insert_with(|| vec![0; all.len()]);
-        let lane = (0..all.len())
-            .min_by_key(|lane| (strained[*lane], here[*lane], all[*lane]))
+        let counts = auctions.entry(auction.into()).or_insert_with(|| vec![0; totals.len()]);
+        let worker = (0..totals.len())
+            .min_by_key(|worker| (overloaded[*worker], counts[*worker], totals[*worker]))
             .unwrap_or(0);
-        here[lane] += 1;
-        all[lane] += 1;
-        lane
+        counts[worker] += 1;
+        totals[worker] += 1;
+        worker
     }
 
     /// Undoes an assignment.
-    pub(crate) fn leave(&mut self, auction: &str, lane: usize) {
-        let Some(here) = self.auctions.get_mut(auction) else {
+    pub(crate) fn release(&mut self, auction: &str, worker: usize) {
+        let Some(counts) = self.auctions.get_mut(auction) else {
             return;
         };
-        let Some(count) = here.get_mut(lane).filter(|count| **count > 0) else {
+        let Some(count) = counts.get_mut(worker).filter(|count| **count > 0) else {
             return;
         };
         *count -= 1;
-        self.all[lane] -= 1;
-        if here.iter().all(|count| *count == 0) {
+        self.totals[worker] -= 1;
+        if counts.iter().all(|count| *count == 0) {
             self.auctions.remove(auction);
         }
     }
@@ -71,27 +71,27 @@ mod tests {
 
     /// Each lowercase letter is a viewer joining that auction. An uppercase letter is its earliest viewer leaving.
     #[track_caller]
-    fn check(lanes: usize, people: &str, expect: &[usize]) {
-        let mut spread = Spread::new(lanes);
-        let mut there: Vec<(char, usize)> = Vec::new();
-        let mut came = Vec::new();
-        for person in people.chars() {
-            let auction = person.to_ascii_lowercase();
-            if person.is_ascii_lowercase() {
-                let lane = spread.come(&auction.to_string());
-                there.push((auction, lane));
-                came.push(lane);
-            } else if let Some(at) = there.iter().position(|(a, _)| *a == auction) {
-                let (_, lane) = there.remove(at);
-                spread.leave(&auction.to_string(), lane);
+    fn check(workers: usize, script: &str, expect: &[usize]) {
+        let mut balancer = WorkerBalancer::new(workers);
+        let mut present: Vec<(char, usize)> = Vec::new();
+        let mut assigned = Vec::new();
+        for letter in script.chars() {
+            let auction = letter.to_ascii_lowercase();
+            if letter.is_ascii_lowercase() {
+                let worker = balancer.assign(&auction.to_string());
+                present.push((auction, worker));
+                assigned.push(worker);
+            } else if let Some(at) = present.iter().position(|(a, _)| *a == auction) {
+                let (_, worker) = present.remove(at);
+                balancer.release(&auction.to_string(), worker);
             }
         }
-        assert_eq!(came, expect, "{people} over {lanes}");
-        assert_eq!(spread.all.iter().sum::<u64>(), there.len() as u64);
-        let kept = spread.auctions.len();
-        there.sort_unstable();
-        there.dedup_by_key(|(auction, _)| *auction);
-        assert_eq!(kept, there.len(), "an auction without viewers is forgotten");
+        assert_eq!(assigned, expect, "{script} over {workers}");
+        assert_eq!(balancer.totals.iter().sum::<u64>(), present.len() as u64);
+        let kept = balancer.auctions.len();
+        present.sort_unstable();
+        present.dedup_by_key(|(auction, _)| *auction);
+        assert_eq!(kept, present.len(), "an auction without viewers is forgotten");
     }
 
     #[test]
@@ -109,23 +109,23 @@ mod tests {
 
     #[test]
     fn a_lane_with_too_much_to_send_gets_nobody_new() {
-        let mut spread = Spread::new(2);
-        spread.strain(0, true);
-        assert_eq!([spread.come("a"), spread.come("a")], [1, 1]);
-        assert!(!spread.is_strained());
-        spread.strain(1, true);
-        assert!(spread.is_strained());
-        spread.strain(0, false);
-        assert_eq!((spread.come("a"), spread.is_strained()), (0, false));
+        let mut balancer = WorkerBalancer::new(2);
+        balancer.set_overloaded(0, true);
+        assert_eq!([balancer.assign("a"), balancer.assign("a")], [1, 1]);
+        assert!(!balancer.is_overloaded());
+        balancer.set_overloaded(1, true);
+        assert!(balancer.is_overloaded());
+        balancer.set_overloaded(0, false);
+        assert_eq!((balancer.assign("a"), balancer.is_overloaded()), (0, false));
     }
 
     #[test]
     fn who_never_came_leaves_nothing() {
-        let mut spread = Spread::new(2);
-        spread.leave("a", 0);
-        spread.come("a");
-        spread.leave("a", 1);
-        spread.leave("a", 9);
-        assert_eq!(spread.all, [1, 0]);
+        let mut balancer = WorkerBalancer::new(2);
+        balancer.release("a", 0);
+        balancer.assign("a");
+        balancer.release("a", 1);
+        balancer.release("a", 9);
+        assert_eq!(balancer.totals, [1, 0]);
     }
 }

@@ -10,10 +10,10 @@
 //! the system default and may be dual-stack.
 
 use crate::config::Options;
-use crate::net::send_batch::Exit;
-use crate::net::tcp::{self, Streams};
-use crate::signaling::candidates::Doors;
-use crate::worker::mux::{self, Edge};
+use crate::net::send_batch::Egress;
+use crate::net::tcp::{self, TcpConnections};
+use crate::signaling::candidates::Candidates;
+use crate::worker::mux::{self, ViewerMux};
 use socket2::{Domain, Socket, Type};
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
@@ -22,16 +22,16 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 /// All sockets that viewers connect to. The family of `Options::ip` comes first.
-pub(crate) struct Ports {
+pub(crate) struct Listeners {
     udp: UdpSocket,
     also: Option<UdpSocket>,
     tcp: Vec<TcpListener>,
 }
 
 /// Binds a non-blocking UDP socket. Port 0 picks a free port.
-pub(crate) fn udp(address: SocketAddr, buffer: usize, alone: bool) -> io::Result<UdpSocket> {
+pub(crate) fn bind_udp(address: SocketAddr, buffer: usize, v6_only: bool) -> io::Result<UdpSocket> {
     let socket = Socket::new(Domain::for_address(address), Type::DGRAM, None)?;
-    if alone && address.is_ipv6() {
+    if v6_only && address.is_ipv6() {
         socket.set_only_v6(true)?;
     }
     // The kernel may grant less, which only makes bursts drop sooner.
@@ -43,12 +43,12 @@ pub(crate) fn udp(address: SocketAddr, buffer: usize, alone: bool) -> io::Result
 }
 
 /// Adds the protocol and address to a bind error, since several ports are configured.
-fn at(transport: &str, address: SocketAddr, error: &io::Error) -> io::Error {
+fn bind_error(transport: &str, address: SocketAddr, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{transport} {address}: {error}"))
 }
 
-impl Ports {
-    pub(crate) fn bind(options: &Options) -> io::Result<Ports> {
+impl Listeners {
+    pub(crate) fn bind(options: &Options) -> io::Result<Listeners> {
         if options
             .ip_also
             .is_some_and(|also| also.is_ipv4() == options.ip.is_ipv4())
@@ -58,20 +58,20 @@ impl Ports {
                 "the second address must be of the other family",
             ));
         }
-        let alone = options.ip_also.is_some();
+        let v6_only = options.ip_also.is_some();
         let ips = std::iter::once(options.ip).chain(options.ip_also);
         let tcp = match options.tcp_port {
             Some(port) => ips
                 .map(|ip| SocketAddr::new(ip, port))
-                .map(|address| tcp::bind(address, alone).map_err(|error| at("TCP", address, &error)))
+                .map(|address| tcp::bind(address, v6_only).map_err(|error| bind_error("TCP", address, &error)))
                 .collect::<io::Result<Vec<_>>>()?,
             None => Vec::new(),
         };
         let datagrams = |ip| {
             let address = SocketAddr::new(ip, options.udp_port);
-            udp(address, options.socket_buffer, alone).map_err(|error| at("UDP", address, &error))
+            bind_udp(address, options.socket_buffer, v6_only).map_err(|error| bind_error("UDP", address, &error))
         };
-        Ok(Ports {
+        Ok(Listeners {
             udp: datagrams(options.ip)?,
             also: options.ip_also.map(datagrams).transpose()?,
             tcp,
@@ -84,38 +84,38 @@ impl Ports {
     }
 
     /// The ICE candidates to advertise.
-    pub(crate) fn doors(&self, options: &Options) -> io::Result<Doors> {
-        let mut doors = Doors::default();
+    pub(crate) fn candidates(&self, options: &Options) -> io::Result<Candidates> {
+        let mut candidates = Candidates::default();
         for socket in std::iter::once(&self.udp).chain(&self.also) {
-            doors.udp.push(options.announced(socket.local_addr()?));
+            candidates.udp.push(options.announced(socket.local_addr()?));
         }
         for listener in &self.tcp {
-            doors.tcp.push(options.announced(listener.local_addr()?));
+            candidates.tcp.push(options.announced(listener.local_addr()?));
         }
-        Ok(doors)
+        Ok(candidates)
     }
 
     /// The sending side of the sockets.
-    pub(crate) fn exit(&self, streams: Arc<Streams>) -> io::Result<Exit> {
+    pub(crate) fn egress(&self, tcp_connections: Arc<TcpConnections>) -> io::Result<Egress> {
         let also = self.also.as_ref().map(UdpSocket::try_clone).transpose()?;
-        Ok(Exit::new(self.udp.try_clone()?)?.with(also, streams))
+        Ok(Egress::new(self.udp.try_clone()?)?.with(also, tcp_connections))
     }
 
     /// Spawns the reader and accept tasks, which run until `stop` is cancelled.
     pub(crate) fn serve(
         self,
-        edge: &Arc<Edge>,
+        mux: &Arc<ViewerMux>,
         options: &Arc<Options>,
         stop: &CancellationToken,
         tasks: &TaskTracker,
     ) -> io::Result<()> {
         for socket in std::iter::once(self.udp).chain(self.also) {
             let socket = crate::net::udp::Socket::new(socket)?;
-            tasks.spawn(mux::read(socket, edge.clone(), stop.clone()));
+            tasks.spawn(mux::read(socket, mux.clone(), stop.clone()));
         }
         for listener in self.tcp {
             let listener = tokio::net::TcpListener::from_std(listener)?;
-            let listening = tcp::listen(listener, edge.clone(), options.clone(), stop.clone(), tasks.clone());
+            let listening = tcp::listen(listener, mux.clone(), options.clone(), stop.clone(), tasks.clone());
             tasks.spawn(listening);
         }
         Ok(())
@@ -143,12 +143,21 @@ mod tests {
     /// Asserts the advertised IP addresses.
     #[track_caller]
     fn check(options: &Options, udp: &[IpAddr], tcp: &[IpAddr]) {
-        let ports = Ports::bind(options).unwrap();
-        let doors = ports.doors(options).unwrap();
+        let listeners = Listeners::bind(options).unwrap();
+        let candidates = listeners.candidates(options).unwrap();
         let ips = |list: &[SocketAddr]| list.iter().map(SocketAddr::ip).collect::<Vec<_>>();
-        assert_eq!((ips(&doors.udp), ips(&doors.tcp)), (udp.to_vec(), tcp.to_vec()));
-        assert!(doors.udp.iter().chain(&doors.tcp).all(|door| door.port() != 0));
-        assert_eq!(ports.address().unwrap().ip(), options.ip);
+        assert_eq!(
+            (ips(&candidates.udp), ips(&candidates.tcp)),
+            (udp.to_vec(), tcp.to_vec())
+        );
+        assert!(
+            candidates
+                .udp
+                .iter()
+                .chain(&candidates.tcp)
+                .all(|address| address.port() != 0)
+        );
+        assert_eq!(listeners.address().unwrap().ip(), options.ip);
     }
 
     #[test]
@@ -173,20 +182,20 @@ mod tests {
 
     #[test]
     fn a_port_that_is_taken_is_named() {
-        let held = Ports::bind(&options(V4, None, true)).unwrap();
+        let held = Listeners::bind(&options(V4, None, true)).unwrap();
         let (udp, tcp) = (held.address().unwrap(), held.tcp[0].local_addr().unwrap());
         let mut same = options(V4, None, true);
         same.udp_port = udp.port();
-        let told = Ports::bind(&same).err().unwrap().to_string();
-        assert!(told.starts_with(&format!("UDP {udp}: ")), "{told}");
+        let message = Listeners::bind(&same).err().unwrap().to_string();
+        assert!(message.starts_with(&format!("UDP {udp}: ")), "{message}");
         (same.udp_port, same.tcp_port) = (0, Some(tcp.port()));
-        let told = Ports::bind(&same).err().unwrap().to_string();
-        assert!(told.starts_with(&format!("TCP {tcp}: ")), "{told}");
+        let message = Listeners::bind(&same).err().unwrap().to_string();
+        assert!(message.starts_with(&format!("TCP {tcp}: ")), "{message}");
     }
 
     #[test]
     fn two_of_one_family_are_refused() {
-        let error = Ports::bind(&options(V4, Some(V4), false)).err().unwrap();
+        let error = Listeners::bind(&options(V4, Some(V4), false)).err().unwrap();
         assert_eq!(error.kind(), io::ErrorKind::InvalidInput);
     }
 }

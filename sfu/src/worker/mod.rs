@@ -16,15 +16,15 @@ pub(crate) mod listeners;
 pub(crate) mod mux;
 
 use crate::config::Options;
-use crate::metrics::{self, Residence};
+use crate::metrics::{self, ResidenceSampler};
 use crate::net::path::Path;
-use crate::net::send_batch::{Exit, Outbox};
-use crate::stream::{Call, Clock, Stage};
+use crate::net::send_batch::{Egress, SendBatch};
+use crate::stream::{MediaClock, StreamHub, Wakeup};
 use crate::subscriber::layer_allocator::Choice;
-use crate::subscriber::rtcp::{self, Ask};
-use crate::subscriber::{Batches, Viewer};
-use crate::transport::{Agent, TransportState};
-use crate::worker::mux::Edge;
+use crate::subscriber::rtcp::{self, RtcpMessage};
+use crate::subscriber::{ReadCache, Viewer};
+use crate::transport::{IceCredentials, TransportState};
+use crate::worker::mux::ViewerMux;
 use bytes::Bytes;
 use forward::shed::Strain;
 use std::collections::{HashMap, VecDeque};
@@ -33,89 +33,93 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 /// Inputs handled between two rounds of timers and flushing.
-const TURN: usize = 256;
+const INPUT_BATCH: usize = 256;
 /// Tick intervals. The handshake worker ticks faster because it drives DTLS retransmissions.
-const LOOK_MEDIA: Duration = Duration::from_millis(250);
-const LOOK_JOINS: Duration = Duration::from_millis(20);
+const SEND_TICK: Duration = Duration::from_millis(250);
+const HANDSHAKE_TICK: Duration = Duration::from_millis(20);
 
 /// How long the start of a frame waits for the rest, to be sent in one batch. An unpaced encoder delivers a whole frame
 /// within this time. A browser paces its packets, which are then forwarded as they arrive.
-const PICTURE_WAIT: Duration = Duration::from_micros(500);
+const FRAME_WAIT: Duration = Duration::from_micros(500);
 /// Interval between bursts of a new viewer's GOP replay (see `forward::pace`).
-const PORTION_WAIT: Duration = Duration::from_millis(5);
+const REPLAY_BURST_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A message to a worker.
 pub(crate) enum Input {
     /// A datagram from a viewer.
     Datagram { viewer: u64, from: Path, bytes: Bytes },
     /// The hub has new packets or a new stream.
-    Call(Arc<Stage>, Call),
+    Wake(Arc<StreamHub>, Wakeup),
     /// Transfers a viewer to this worker, from `Media::watch` or from the handshake worker.
-    Arrive(Box<Viewer>),
+    Adopt(Box<Viewer>),
     /// ICE restart with new credentials.
-    Restart { viewer: u64, ours: Agent, theirs: Agent },
+    Restart {
+        viewer: u64,
+        ours: IceCredentials,
+        theirs: IceCredentials,
+    },
     /// A new simulcast layer preference.
-    Choose { viewer: u64, choice: Choice },
+    SetLayer { viewer: u64, choice: Choice },
     /// Closes a viewer's session.
-    Leave { viewer: u64 },
+    Close { viewer: u64 },
     /// Stops the worker.
     Stop,
 }
 
 /// The state of one worker thread.
-pub(crate) struct Lane {
+pub(crate) struct Worker {
     pub(crate) index: usize,
     /// Whether this is the handshake worker.
-    pub(crate) joins: bool,
+    pub(crate) is_handshake_worker: bool,
     pub(crate) inputs: Receiver<Input>,
-    exit: Arc<Exit>,
-    pub(crate) edge: Arc<Edge>,
+    egress: Arc<Egress>,
+    pub(crate) mux: Arc<ViewerMux>,
     pub(crate) options: Arc<Options>,
-    pub(crate) clock: Clock,
+    pub(crate) clock: MediaClock,
     viewers: HashMap<u64, Box<Viewer>>,
     /// Viewer numbers by auction.
-    stages: HashMap<String, Vec<u64>>,
+    hubs: HashMap<String, Vec<u64>>,
     /// Hubs to serve at a deadline, earliest first: an incomplete frame's `FRAME_WAIT`, or the next burst of a GOP
     /// replay.
-    later: VecDeque<(Instant, Arc<Stage>)>,
-    outbox: Outbox,
-    batches: Batches,
-    residence: Residence,
-    strain: Strain,
+    scheduled: VecDeque<(Instant, Arc<StreamHub>)>,
+    send_batch: SendBatch,
+    reads: ReadCache,
+    residence: ResidenceSampler,
+    overload: Strain,
     sent: ::metrics::Counter,
-    looked: Instant,
+    last_tick: Instant,
 }
 
-impl Lane {
+impl Worker {
     pub(crate) fn new(
         index: usize,
-        joins: bool,
+        is_handshake_worker: bool,
         inputs: Receiver<Input>,
-        exit: Arc<Exit>,
-        edge: Arc<Edge>,
+        egress: Arc<Egress>,
+        mux: Arc<ViewerMux>,
         options: Arc<Options>,
-        clock: Clock,
-    ) -> Lane {
-        if !joins {
-            metrics::spared(index, 0);
+        clock: MediaClock,
+    ) -> Worker {
+        if !is_handshake_worker {
+            metrics::shed_layers(index, 0);
         }
-        Lane {
-            strain: Strain::new(options.stay_max.as_micros() as u64),
+        Worker {
+            overload: Strain::new(options.stay_max.as_micros() as u64),
             index,
-            joins,
+            is_handshake_worker,
             inputs,
-            exit,
-            edge,
+            egress,
+            mux,
             options,
             clock,
             viewers: HashMap::new(),
-            stages: HashMap::new(),
-            later: VecDeque::new(),
-            outbox: Outbox::default(),
-            batches: Batches::default(),
+            hubs: HashMap::new(),
+            scheduled: VecDeque::new(),
+            send_batch: SendBatch::default(),
+            reads: ReadCache::default(),
             sent: metrics::packets_to_viewers(),
-            residence: Residence::new(),
-            looked: Instant::now(),
+            residence: ResidenceSampler::new(),
+            last_tick: Instant::now(),
         }
     }
 
@@ -123,19 +127,24 @@ impl Lane {
     pub(crate) fn run(mut self) {
         loop {
             // An overloaded worker gets no new viewers, so it must keep ticking while empty in order to recover.
-            let first = if self.viewers.is_empty() && self.strain.steps() == 0 {
+            let first = if self.viewers.is_empty() && self.overload.steps() == 0 {
                 self.inputs.recv().map_err(|_| RecvTimeoutError::Disconnected)
             } else {
-                let look = self.looked + if self.joins { LOOK_JOINS } else { LOOK_MEDIA };
-                let due = self.later.front().map_or(look, |(due, _)| look.min(*due));
+                let next_tick = self.last_tick
+                    + if self.is_handshake_worker {
+                        HANDSHAKE_TICK
+                    } else {
+                        SEND_TICK
+                    };
+                let due = self.scheduled.front().map_or(next_tick, |(due, _)| next_tick.min(*due));
                 self.inputs.recv_timeout(due.saturating_duration_since(Instant::now()))
             };
             match first {
                 Ok(input) => {
                     let mut next = Some(input);
-                    for _ in 0..TURN {
+                    for _ in 0..INPUT_BATCH {
                         let Some(input) = next else { break };
-                        if !self.take(input) {
+                        if !self.handle(input) {
                             self.stop();
                             return;
                         }
@@ -143,7 +152,7 @@ impl Lane {
                     }
                     // The last input of the batch was received but not yet handled.
                     if let Some(input) = next
-                        && !self.take(input)
+                        && !self.handle(input)
                     {
                         self.stop();
                         return;
@@ -153,100 +162,100 @@ impl Lane {
                 Err(RecvTimeoutError::Disconnected) => return,
             }
             let now = Instant::now();
-            while let Some((_, stage)) = self.later.pop_front_if(|(due, _)| *due <= now) {
-                self.serve(&stage);
+            while let Some((_, hub)) = self.scheduled.pop_front_if(|(due, _)| *due <= now) {
+                self.serve(&hub);
             }
-            self.look(now);
+            self.tick(now);
             self.flush();
         }
     }
 
     /// Returns false if the worker must stop.
-    fn take(&mut self, input: Input) -> bool {
+    fn handle(&mut self, input: Input) -> bool {
         match input {
-            Input::Datagram { viewer, from, bytes } => self.datagram(viewer, from, &bytes),
-            Input::Call(stage, Call::Begun) => self.serve_in(PICTURE_WAIT, &stage),
-            Input::Call(stage, Call::Due) => self.serve(&stage),
-            Input::Arrive(viewer) => self.arrive(viewer),
+            Input::Datagram { viewer, from, bytes } => self.on_datagram(viewer, from, &bytes),
+            Input::Wake(hub, Wakeup::FrameStarted) => self.serve_in(FRAME_WAIT, &hub),
+            Input::Wake(hub, Wakeup::Immediate) => self.serve(&hub),
+            Input::Adopt(viewer) => self.adopt(viewer),
             Input::Restart { viewer, ours, theirs } => {
                 if let Some(viewer) = self.viewers.get_mut(&viewer) {
                     viewer.transport.restart(ours, theirs);
                 }
             }
-            Input::Choose { viewer: number, choice } => match self.viewers.get_mut(&number) {
-                Some(viewer) => viewer.choose(choice, self.clock),
+            Input::SetLayer { viewer: number, choice } => match self.viewers.get_mut(&number) {
+                Some(viewer) => viewer.set_layer_preference(choice, self.clock),
                 // The viewer moved to a send worker while this input was queued.
-                None if self.joins => drop(self.edge.give(number, Input::Choose { viewer: number, choice })),
+                None if self.is_handshake_worker => drop(
+                    self.mux
+                        .send_to_viewer(number, Input::SetLayer { viewer: number, choice }),
+                ),
                 None => {}
             },
-            Input::Leave { viewer } => self.leave(viewer, "it was ended"),
+            Input::Close { viewer } => self.close_viewer(viewer, "it was ended"),
             Input::Stop => return false,
         }
         true
     }
 
-    fn arrive(&mut self, mut viewer: Box<Viewer>) {
-        if !self.joins {
-            let stage = viewer.stage().clone();
-            stage.lane_viewers(self.index, true);
-            self.stages
-                .entry(stage.auction.clone())
-                .or_default()
-                .push(viewer.number);
-            let pumped = viewer.pump(self.clock, &mut self.batches, &mut self.outbox);
-            self.batches.clear();
-            if pumped.owes {
-                self.serve_in(PORTION_WAIT, &stage);
+    fn adopt(&mut self, mut viewer: Box<Viewer>) {
+        if !self.is_handshake_worker {
+            let hub = viewer.hub().clone();
+            hub.count_worker_viewer(self.index, true);
+            self.hubs.entry(hub.auction.clone()).or_default().push(viewer.number);
+            let outcome = viewer.send_pending(self.clock, &mut self.reads, &mut self.send_batch);
+            self.reads.clear();
+            if outcome.has_more {
+                self.serve_in(REPLAY_BURST_INTERVAL, &hub);
             }
         }
         self.viewers.insert(viewer.number, viewer);
         self.flush();
     }
 
-    fn serve_in(&mut self, wait: Duration, stage: &Arc<Stage>) {
+    fn serve_in(&mut self, wait: Duration, hub: &Arc<StreamHub>) {
         let due = Instant::now() + wait;
-        let place = self.later.partition_point(|(earlier, _)| *earlier <= due);
-        self.later.insert(place, (due, stage.clone()));
+        let place = self.scheduled.partition_point(|(earlier, _)| *earlier <= due);
+        self.scheduled.insert(place, (due, hub.clone()));
     }
 
-    fn serve(&mut self, stage: &Arc<Stage>) {
+    fn serve(&mut self, hub: &Arc<StreamHub>) {
         // Must precede reading the ring, so that any later packet triggers another wakeup.
-        stage.comes(self.index);
-        self.later.retain(|(_, later)| !Arc::ptr_eq(later, stage));
-        let Some(numbers) = self.stages.get(&stage.auction) else {
+        hub.clear_wakeup(self.index);
+        self.scheduled.retain(|(_, scheduled)| !Arc::ptr_eq(scheduled, hub));
+        let Some(numbers) = self.hubs.get(&hub.auction) else {
             return;
         };
-        let (mut sent, mut oldest, mut owes) = (0, None::<Instant>, false);
+        let (mut sent, mut oldest, mut has_more) = (0, None::<Instant>, false);
         for number in numbers {
             let Some(viewer) = self.viewers.get_mut(number) else {
                 continue;
             };
-            let pumped = viewer.pump(self.clock, &mut self.batches, &mut self.outbox);
-            sent += pumped.sent;
-            owes |= pumped.owes;
+            let outcome = viewer.send_pending(self.clock, &mut self.reads, &mut self.send_batch);
+            sent += outcome.sent;
+            has_more |= outcome.has_more;
             // Flush per viewer, so that the first viewer's packets do not wait for the last viewer's encryption.
-            self.exit.flush(&mut self.outbox);
-            if let Some(came) = pumped.oldest {
-                self.residence.portion(came);
-                oldest = oldest.min(Some(came)).or(Some(came));
+            self.egress.flush(&mut self.send_batch);
+            if let Some(arrived) = outcome.oldest {
+                self.residence.observe(arrived);
+                oldest = oldest.min(Some(arrived)).or(Some(arrived));
             }
         }
         // The time until the last viewer was served is the overload signal.
-        if let Some(came) = oldest {
-            self.strain.served(came.elapsed().as_micros() as u64);
+        if let Some(arrived) = oldest {
+            self.overload.served(arrived.elapsed().as_micros() as u64);
         }
-        self.batches.clear();
+        self.reads.clear();
         self.sent.increment(sent);
-        if owes {
-            self.serve_in(PORTION_WAIT, stage);
+        if has_more {
+            self.serve_in(REPLAY_BURST_INTERVAL, hub);
         }
     }
 
-    fn datagram(&mut self, number: u64, from: Path, bytes: &[u8]) {
+    fn on_datagram(&mut self, number: u64, from: Path, bytes: &[u8]) {
         let Some(viewer) = self.viewers.get_mut(&number) else {
             // The viewer moved to a send worker while this datagram was queued.
-            if self.joins {
-                self.edge.give(
+            if self.is_handshake_worker {
+                self.mux.send_to_viewer(
                     number,
                     Input::Datagram {
                         viewer: number,
@@ -258,112 +267,122 @@ impl Lane {
             return;
         };
         let before = viewer.transport.state();
-        if viewer.transport.receive(Instant::now(), from, bytes, &mut self.outbox) {
-            self.edge.prove(number, from);
+        if viewer
+            .transport
+            .receive(Instant::now(), from, bytes, &mut self.send_batch)
+        {
+            self.mux.add_path(number, from);
         }
         let mut bye = false;
         while let Some(compound) = viewer.transport.next_rtcp() {
-            for ask in rtcp::read(&compound) {
-                match ask {
-                    Ask::Nack { ssrc, numbers } => viewer.retransmit(ssrc, &numbers, self.clock, &mut self.outbox),
-                    Ask::Heard { ssrc, last, held } => viewer.heard(ssrc, last, held),
-                    Ask::Came(feedback) => viewer.hears(&feedback, self.clock),
-                    Ask::Keyframe { ssrc } => viewer.ask_keyframe(ssrc),
-                    Ask::Bye => bye = true,
+            for message in rtcp::read(&compound) {
+                match message {
+                    RtcpMessage::Nack { ssrc, numbers } => {
+                        viewer.on_nack(ssrc, &numbers, self.clock, &mut self.send_batch)
+                    }
+                    RtcpMessage::ReceptionReport { ssrc, lsr, dlsr } => viewer.on_reception_report(ssrc, lsr, dlsr),
+                    RtcpMessage::Twcc(feedback) => viewer.on_twcc(&feedback, self.clock),
+                    RtcpMessage::Keyframe { ssrc } => viewer.on_keyframe_request(ssrc),
+                    RtcpMessage::Bye => bye = true,
                 }
             }
         }
         match viewer.transport.state() {
-            TransportState::Closed => self.leave(number, "its transport is closed"),
-            _ if bye => self.leave(number, "it said goodbye"),
-            TransportState::Open if before == TransportState::Joining => self.open(number),
+            TransportState::Closed => self.close_viewer(number, "its transport is closed"),
+            _ if bye => self.close_viewer(number, "it said goodbye"),
+            TransportState::Open if before == TransportState::Handshaking => self.on_connected(number),
             _ => {}
         }
     }
 
     /// Moves a viewer whose handshake has completed to a send worker.
-    fn open(&mut self, number: u64) {
+    fn on_connected(&mut self, number: u64) {
         // The final DTLS flight must leave before the first RTP packet.
         self.flush();
         let Some(viewer) = self.viewers.remove(&number) else {
             return;
         };
-        viewer.opened();
-        let Some(lane) = self.edge.open(number, &viewer.stage().auction) else {
+        viewer.record_join();
+        let Some(worker) = self.mux.assign_worker(number, &viewer.hub().auction) else {
             return;
         };
-        if !self.edge.send(lane, Input::Arrive(viewer)) {
-            self.edge.forget(number);
+        if !self.mux.send(worker, Input::Adopt(viewer)) {
+            self.mux.remove(number);
         }
     }
 
-    fn leave(&mut self, number: u64, why: &str) {
+    fn close_viewer(&mut self, number: u64, reason: &str) {
         let Some(mut viewer) = self.viewers.remove(&number) else {
-            if self.joins {
-                self.edge.give(number, Input::Leave { viewer: number });
+            if self.is_handshake_worker {
+                self.mux.send_to_viewer(number, Input::Close { viewer: number });
             }
             return;
         };
-        tracing::debug!(viewer = number, auction = %viewer.stage().auction, why, "a viewer leaves");
-        viewer.transport.close(Instant::now(), &mut self.outbox);
-        if !self.joins {
-            let stage = viewer.stage().clone();
-            stage.lane_viewers(self.index, false);
-            if let Some(numbers) = self.stages.get_mut(&stage.auction) {
+        tracing::debug!(viewer = number, auction = %viewer.hub().auction, reason, "a viewer leaves");
+        viewer.transport.close(Instant::now(), &mut self.send_batch);
+        if !self.is_handshake_worker {
+            let hub = viewer.hub().clone();
+            hub.count_worker_viewer(self.index, false);
+            if let Some(numbers) = self.hubs.get_mut(&hub.auction) {
                 numbers.retain(|n| *n != number);
                 if numbers.is_empty() {
-                    self.stages.remove(&stage.auction);
+                    self.hubs.remove(&hub.auction);
                 }
             }
         }
-        self.edge.forget(number);
+        self.mux.remove(number);
         self.flush();
     }
 
     /// Periodic work: overload detection, DTLS retransmissions, timeouts, layer selection and sender reports.
-    fn look(&mut self, now: Instant) {
-        let every = if self.joins { LOOK_JOINS } else { LOOK_MEDIA };
-        if now < self.looked + every {
+    fn tick(&mut self, now: Instant) {
+        let every = if self.is_handshake_worker {
+            HANDSHAKE_TICK
+        } else {
+            SEND_TICK
+        };
+        if now < self.last_tick + every {
             return;
         }
-        self.looked = now;
-        if let (false, Some(layers)) = (self.joins, self.strain.look(self.clock.ms())) {
+        self.last_tick = now;
+        if let (false, Some(layers)) = (self.is_handshake_worker, self.overload.tick(self.clock.ms())) {
             tracing::warn!(
-                lane = self.index,
+                worker = self.index,
                 layers,
                 "viewers do without so many layers: this is how much can be sent"
             );
-            self.edge.strain(self.index, layers > 0);
-            metrics::spared(self.index, layers);
+            self.mux.set_overloaded(self.index, layers > 0);
+            metrics::shed_layers(self.index, layers);
         }
         let mut gone = Vec::new();
         for (number, viewer) in &mut self.viewers {
             if viewer.transport.deadline().is_some_and(|due| due <= now) {
-                viewer.transport.timeout(now, &mut self.outbox);
+                viewer.transport.timeout(now, &mut self.send_batch);
             }
-            let late = self.joins && now >= viewer.since + self.options.handshake_max;
-            let silent = !self.joins && now >= viewer.transport.heard() + self.options.viewer_silence;
+            let late = self.is_handshake_worker && now >= viewer.created_at + self.options.handshake_max;
+            let silent =
+                !self.is_handshake_worker && now >= viewer.transport.last_received() + self.options.viewer_silence;
             if viewer.transport.state() == TransportState::Closed || late || silent {
                 gone.push(*number);
-            } else if !self.joins {
-                viewer.spare(self.strain.steps());
-                viewer.look(self.clock);
-                viewer.report(now, self.clock, &mut self.outbox);
+            } else if !self.is_handshake_worker {
+                viewer.set_shed_layers(self.overload.steps());
+                viewer.select_layer(self.clock);
+                viewer.send_reports(now, self.clock, &mut self.send_batch);
             }
         }
         for number in gone {
-            self.leave(number, "its time is over");
+            self.close_viewer(number, "its time is over");
         }
     }
 
     fn stop(&mut self) {
         let numbers: Vec<u64> = self.viewers.keys().copied().collect();
         for number in numbers {
-            self.leave(number, "the node stops");
+            self.close_viewer(number, "the node stops");
         }
     }
 
     fn flush(&mut self) {
-        self.exit.flush(&mut self.outbox);
+        self.egress.flush(&mut self.send_batch);
     }
 }

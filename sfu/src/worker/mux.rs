@@ -10,12 +10,12 @@
 //! public-key operations, so they run on a dedicated worker. `balancer` then picks the viewer's send worker.
 
 use crate::net::path::Path;
-use crate::net::tcp::Streams;
+use crate::net::tcp::TcpConnections;
 use crate::net::udp::Socket;
-use crate::stream::capture_time::Place;
+use crate::stream::capture_time::ViewerTimeline;
 use crate::transport::stun;
 use crate::worker::Input;
-use crate::worker::balancer::Spread;
+use crate::worker::balancer::WorkerBalancer;
 use crate::{MediaError, metrics};
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -25,101 +25,101 @@ use std::sync::mpsc::{SyncSender, TrySendError};
 use tokio_util::sync::CancellationToken;
 
 /// Maximum paths per viewer, enough for a phone's interfaces in both families. The least recently used is evicted.
-const ADDRESSES_MAX: usize = 8;
+const PATHS_MAX: usize = 8;
 /// Maximum local username fragments per viewer; each ICE restart adds one. The oldest is evicted.
 const UFRAGS_MAX: usize = 4;
 /// Largest datagram accepted from a viewer.
 pub(crate) const DATAGRAM_MAX: usize = 2048;
 
 struct Slot {
-    lane: usize,
+    worker: usize,
     /// The auction under which the balancer counts this viewer. `None` during the handshake.
     auction: Option<String>,
     session: String,
-    shown: Option<Arc<Place>>,
+    timeline: Option<Arc<ViewerTimeline>>,
     ufrags: Vec<String>,
     /// The viewer's username fragment.
-    peer: String,
-    addresses: Vec<Path>,
+    peer_ufrag: String,
+    paths: Vec<Path>,
 }
 
 struct Table {
-    spread: Spread,
+    balancer: WorkerBalancer,
     slots: HashMap<u64, Slot>,
     ufrags: HashMap<String, u64>,
-    addresses: HashMap<Path, u64>,
+    paths: HashMap<Path, u64>,
     sessions: HashMap<String, u64>,
     next: u64,
 }
 
 impl Table {
     /// Releases a viewer's path. The route is kept if another viewer has claimed it since.
-    fn give_up(&mut self, address: Path, viewer: u64, streams: &Streams) {
-        if self.addresses.get(&address) == Some(&viewer) {
-            self.addresses.remove(&address);
+    fn release_path(&mut self, path: Path, viewer: u64, tcp: &TcpConnections) {
+        if self.paths.get(&path) == Some(&viewer) {
+            self.paths.remove(&path);
         }
-        if let Path::Tcp { connection, .. } = address {
-            streams.close(connection);
+        if let Path::Tcp { connection, .. } = path {
+            tcp.close(connection);
         }
     }
 }
 
 /// The routing table for viewers, shared by the socket readers, the workers and `Media`.
-pub(crate) struct Edge {
+pub(crate) struct ViewerMux {
     table: Mutex<Table>,
-    lanes: Vec<SyncSender<Input>>,
+    workers: Vec<SyncSender<Input>>,
     viewers_max: usize,
-    streams: Arc<Streams>,
+    tcp: Arc<TcpConnections>,
 }
 
-impl Edge {
+impl ViewerMux {
     /// `workers` holds the queues of the send workers, followed by that of the handshake worker.
-    pub(crate) fn new(lanes: Vec<SyncSender<Input>>, viewers_max: usize, streams: Arc<Streams>) -> Edge {
+    pub(crate) fn new(workers: Vec<SyncSender<Input>>, viewers_max: usize, tcp: Arc<TcpConnections>) -> ViewerMux {
         let table = Table {
-            spread: Spread::new(lanes.len() - 1),
+            balancer: WorkerBalancer::new(workers.len() - 1),
             slots: HashMap::new(),
             ufrags: HashMap::new(),
-            addresses: HashMap::new(),
+            paths: HashMap::new(),
             sessions: HashMap::new(),
             next: 0,
         };
-        Edge {
-            streams,
+        ViewerMux {
+            tcp,
             table: Mutex::new(table),
-            lanes,
+            workers,
             viewers_max,
         }
     }
 
     /// Number of send workers, which is also the index of the handshake worker.
-    pub(crate) fn media_lanes(&self) -> usize {
-        self.lanes.len() - 1
+    pub(crate) fn send_workers(&self) -> usize {
+        self.workers.len() - 1
     }
 
-    pub(crate) fn streams(&self) -> &Streams {
-        &self.streams
+    pub(crate) fn tcp(&self) -> &TcpConnections {
+        &self.tcp
     }
 
     /// Registers a viewer with the handshake worker and returns its number. `ufrag` is the local username fragment and
     /// `peer` the viewer's.
-    pub(crate) fn admit(&self, session: &str, ufrag: &str, peer: &str) -> Result<u64, MediaError> {
+    pub(crate) fn admit(&self, session: &str, ufrag: &str, peer_ufrag: &str) -> Result<u64, MediaError> {
         let mut table = self.table.lock();
         if table.slots.len() >= self.viewers_max {
             return Err(MediaError::Busy("viewers"));
         }
-        if table.spread.is_strained() {
+        if table.balancer.is_overloaded() {
             return Err(MediaError::Busy("lanes"));
         }
         table.next += 1;
         let viewer = table.next;
         let slot = Slot {
-            lane: self.media_lanes(),
+            worker: self.send_workers(),
             auction: None,
             session: session.into(),
-            shown: None,
+            timeline: None,
             ufrags: vec![ufrag.into()],
-            peer: peer.into(),
-            addresses: Vec::new(),
+            peer_ufrag: peer_ufrag.into(),
+            paths: Vec::new(),
         };
         table.slots.insert(viewer, slot);
         table.ufrags.insert(ufrag.into(), viewer);
@@ -128,8 +128,8 @@ impl Edge {
     }
 
     /// New viewers avoid an overloaded worker, and are refused if all workers are overloaded.
-    pub(crate) fn strain(&self, lane: usize, is_strained: bool) {
-        self.table.lock().spread.strain(lane, is_strained);
+    pub(crate) fn set_overloaded(&self, worker: usize, is_overloaded: bool) {
+        self.table.lock().balancer.set_overloaded(worker, is_overloaded);
     }
 
     /// Whether no viewer is connected or connecting.
@@ -138,35 +138,35 @@ impl Edge {
     }
 
     /// The number of a session's viewer.
-    pub(crate) fn find(&self, session: &str) -> Option<u64> {
+    pub(crate) fn find_session(&self, session: &str) -> Option<u64> {
         self.table.lock().sessions.get(session).copied()
     }
 
-    pub(crate) fn show(&self, viewer: u64, shown: &Arc<Place>) {
+    pub(crate) fn set_timeline(&self, viewer: u64, timeline: &Arc<ViewerTimeline>) {
         if let Some(slot) = self.table.lock().slots.get_mut(&viewer) {
-            slot.shown = Some(shown.clone());
+            slot.timeline = Some(timeline.clone());
         }
     }
 
-    pub(crate) fn shown(&self, session: &str) -> Option<Arc<Place>> {
+    pub(crate) fn timeline(&self, session: &str) -> Option<Arc<ViewerTimeline>> {
         let table = self.table.lock();
         let viewer = table.sessions.get(session)?;
-        table.slots.get(viewer)?.shown.clone()
+        table.slots.get(viewer)?.timeline.clone()
     }
 
     /// The viewer's username fragment.
-    pub(crate) fn peer(&self, viewer: u64) -> Option<String> {
-        self.table.lock().slots.get(&viewer).map(|slot| slot.peer.clone())
+    pub(crate) fn peer_ufrag(&self, viewer: u64) -> Option<String> {
+        self.table.lock().slots.get(&viewer).map(|slot| slot.peer_ufrag.clone())
     }
 
     /// Registers the username fragments of an ICE restart. The old pair keeps working until a new one is nominated.
     /// Returns false for an unknown viewer.
-    pub(crate) fn restart(&self, viewer: u64, peer: &str, ufrag: &str) -> bool {
+    pub(crate) fn restart(&self, viewer: u64, peer_ufrag: &str, ufrag: &str) -> bool {
         let mut table = self.table.lock();
         let Some(slot) = table.slots.get_mut(&viewer) else {
             return false;
         };
-        slot.peer = peer.into();
+        slot.peer_ufrag = peer_ufrag.into();
         let oldest = (slot.ufrags.len() >= UFRAGS_MAX).then(|| slot.ufrags.remove(0));
         slot.ufrags.push(ufrag.into());
         table.ufrags.insert(ufrag.into(), viewer);
@@ -177,64 +177,64 @@ impl Edge {
     }
 
     /// Routes an authenticated path to the viewer.
-    pub(crate) fn prove(&self, viewer: u64, address: Path) {
+    pub(crate) fn add_path(&self, viewer: u64, path: Path) {
         let mut table = self.table.lock();
         let Some(slot) = table.slots.get_mut(&viewer) else {
             return;
         };
-        let known = slot.addresses.iter().position(|held| *held == address);
-        let oldest = (known.is_none() && slot.addresses.len() >= ADDRESSES_MAX).then_some(0);
-        let moved = known.or(oldest).map(|place| slot.addresses.remove(place));
-        slot.addresses.push(address);
-        if let Some(gone) = moved.filter(|moved| *moved != address) {
-            table.give_up(gone, viewer, &self.streams);
+        let known = slot.paths.iter().position(|held| *held == path);
+        let oldest = (known.is_none() && slot.paths.len() >= PATHS_MAX).then_some(0);
+        let moved = known.or(oldest).map(|place| slot.paths.remove(place));
+        slot.paths.push(path);
+        if let Some(gone) = moved.filter(|moved| *moved != path) {
+            table.release_path(gone, viewer, &self.tcp);
         }
         // Insert on every check, because another viewer may have claimed the address in between.
-        table.addresses.insert(address, viewer);
-        if let Path::Tcp { connection, .. } = address {
-            self.streams.prove(connection);
+        table.paths.insert(path, viewer);
+        if let Path::Tcp { connection, .. } = path {
+            self.tcp.mark_authenticated(connection);
         }
     }
 
     /// Assigns a connected viewer to a send worker and returns its index. `None` if the viewer has been removed.
-    pub(crate) fn open(&self, viewer: u64, auction: &str) -> Option<usize> {
+    pub(crate) fn assign_worker(&self, viewer: u64, auction: &str) -> Option<usize> {
         let mut table = self.table.lock();
-        let Table { spread, slots, .. } = &mut *table;
+        let Table { balancer, slots, .. } = &mut *table;
         let slot = slots.get_mut(&viewer)?;
         if slot.auction.is_none() {
-            slot.lane = spread.come(auction);
+            slot.worker = balancer.assign(auction);
             slot.auction = Some(auction.into());
         }
-        Some(slot.lane)
+        Some(slot.worker)
     }
 
     /// Removes a viewer and all its routes.
-    pub(crate) fn forget(&self, viewer: u64) {
+    pub(crate) fn remove(&self, viewer: u64) {
         let mut table = self.table.lock();
         let Some(slot) = table.slots.remove(&viewer) else {
             return;
         };
         if let Some(auction) = &slot.auction {
-            table.spread.leave(auction, slot.lane);
+            table.balancer.release(auction, slot.worker);
         }
         table.sessions.remove(&slot.session);
         for ufrag in slot.ufrags {
             table.ufrags.remove(&ufrag);
         }
-        for address in slot.addresses {
-            table.give_up(address, viewer, &self.streams);
+        for path in slot.paths {
+            table.release_path(path, viewer, &self.tcp);
         }
     }
 
     /// Queues an input for the viewer's worker. Returns false if the viewer is unknown or the queue is full.
-    pub(crate) fn give(&self, viewer: u64, input: Input) -> bool {
-        let lane = self.table.lock().slots.get(&viewer).map(|slot| slot.lane);
-        lane.is_some_and(|lane| self.offer(lane, input))
+    pub(crate) fn send_to_viewer(&self, viewer: u64, input: Input) -> bool {
+        let worker = self.table.lock().slots.get(&viewer).map(|slot| slot.worker);
+        worker.is_some_and(|worker| self.try_send(worker, input))
     }
 
     /// Queues an input without blocking. Returns false if it was dropped.
-    pub(crate) fn offer(&self, lane: usize, input: Input) -> bool {
-        match self.lanes[lane].try_send(input) {
+    pub(crate) fn try_send(&self, worker: usize, input: Input) -> bool {
+        match self.workers[worker].try_send(input) {
             Ok(()) => true,
             Err(TrySendError::Full(_)) => {
                 metrics::dropped("lane");
@@ -245,15 +245,15 @@ impl Edge {
     }
 
     /// Queues an input that must not be lost, blocking if necessary. Must not be called from a send worker.
-    pub(crate) fn send(&self, lane: usize, input: Input) -> bool {
-        self.lanes[lane].send(input).is_ok()
+    pub(crate) fn send(&self, worker: usize, input: Input) -> bool {
+        self.workers[worker].send(input).is_ok()
     }
 
     /// Passes a datagram to its viewer's worker, or drops it if it matches no viewer.
-    pub(crate) fn take(&self, from: Path, bytes: &[u8]) {
+    pub(crate) fn dispatch(&self, from: Path, bytes: &[u8]) {
         if let Some(viewer) = self.route(from, bytes) {
             let bytes = Bytes::copy_from_slice(bytes);
-            self.give(viewer, Input::Datagram { viewer, from, bytes });
+            self.send_to_viewer(viewer, Input::Datagram { viewer, from, bytes });
         }
     }
 
@@ -263,12 +263,12 @@ impl Edge {
             let request = stun::request(bytes)?;
             return table.ufrags.get(request.local_ufrag()).copied();
         }
-        table.addresses.get(&from).copied()
+        table.paths.get(&from).copied()
     }
 }
 
 /// Reads and dispatches datagrams until `stop` is cancelled.
-pub(crate) async fn read(socket: Socket, edge: Arc<Edge>, stop: CancellationToken) {
+pub(crate) async fn read(socket: Socket, mux: Arc<ViewerMux>, stop: CancellationToken) {
     let mut buffer = vec![0; DATAGRAM_MAX];
     loop {
         let received = tokio::select! {
@@ -277,6 +277,6 @@ pub(crate) async fn read(socket: Socket, edge: Arc<Edge>, stop: CancellationToke
         };
         // ICMP errors caused by earlier sends surface here and are not fatal.
         let Ok((length, from)) = received else { continue };
-        edge.take(Path::Udp(from), &buffer[..length]);
+        mux.dispatch(Path::Udp(from), &buffer[..length]);
     }
 }
