@@ -47,8 +47,9 @@ mod worker;
 
 pub use config::{Options, Peer};
 pub use error::{ControlError, MediaError};
+pub use media::relay_service::{RelayServer, RelayService, Speaker};
 pub use media::{Answer, Media, StreamEvent, StreamStats};
-pub use relay::grpc::{RelayControl, RelayServer, RelayService, Speaker, TonicControl};
+pub use relay::grpc::{RelayControl, TonicControl};
 pub use stream::capture_time::Captured;
 pub use subscriber::layer_allocator::Choice;
 #[cfg(feature = "bench")]

@@ -1,14 +1,16 @@
 //! `Media`, the SFU's public handle. It starts the sockets, workers and relay, and owns the table of stream hubs.
 
 mod lease;
+pub(crate) mod relay_service;
 
 use crate::error::unavailable;
+use crate::media::relay_service::RelayServer;
 use crate::net::tcp::TcpConnections;
 use crate::net::udp::Socket;
 use crate::publisher::ingest;
 use crate::publisher::port_pool::PortPool;
 use crate::publisher::session::Publisher;
-use crate::relay::grpc::{self, RelayControl, RelayServer};
+use crate::relay::grpc::RelayControl;
 use crate::relay::socket::RelaySocket;
 use crate::relay::upstream::{self, UpstreamContext};
 use crate::signaling::candidates::Candidates;
@@ -351,7 +353,7 @@ impl Media {
 
     /// The service through which other nodes subscribe. Mount it on the node's gRPC server.
     pub fn relay_service(&self) -> RelayServer {
-        grpc::server(self.clone())
+        relay_service::server(self.clone())
     }
 
     /// Begins draining. Child relays move to other parents while this node still forwards to them. Streams published to

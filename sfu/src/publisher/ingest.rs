@@ -19,7 +19,7 @@ use crate::media::Inner;
 use crate::metrics::{self, PeerKind};
 use crate::publisher::sender_reports::{self, SenderReportInterceptor};
 use crate::publisher::session::{Negotiation, Publisher};
-use crate::record::tap::{self, RecordingSource};
+use crate::record::setup::{self, RecordingSource};
 use crate::signaling::publisher_offer;
 use crate::signaling::sdp::{Format, Offer};
 use crate::stream::capture_time::{ABS_CAPTURE_TIME_URI, UplinkTiming};
@@ -246,7 +246,7 @@ impl Publication {
             video: self.formats.iter().any(|format| format.codec.is_video()),
             stop: self.stop.clone(),
         };
-        tap::start(options, source, media.clock, &media.tasks);
+        setup::start(options, source, media.clock, &media.tasks);
     }
 
     fn publish(&self, media: &Inner, live: &Arc<LiveStream>) {

@@ -13,10 +13,10 @@ pub mod manifest;
 pub mod mp4;
 mod recorder;
 pub mod segment;
-pub(crate) mod tap;
+pub(crate) mod setup;
 #[cfg(test)]
 mod tests;
 pub(crate) mod writer;
 
-pub use tap::{Recording, Stamps};
+pub use setup::{Recording, Stamps};
 pub use writer::{MANIFEST, Shelf, ShelfError};

@@ -3,6 +3,7 @@
 //! `mp4-atom` encodes the boxes.
 
 use crate::record::h264;
+use crate::stream::sps;
 use forward::Codec;
 use mp4_atom::{
     Audio, Avc1, Avcc, Codec as Entry, Dinf, Dops, Dref, DrefEntry, Encode as _, FourCC, Ftyp, Hdlr, Mdat, Mdhd, Mdia,
@@ -42,7 +43,7 @@ impl Video {
         let (width, height) = match codec {
             Codec::Vp8 => vp8_size(key)?,
             Codec::Vp9 => vp9_size(key)?,
-            Codec::H264 if !sets.pps.is_empty() => h264::size(&sets.sps)?,
+            Codec::H264 if !sets.pps.is_empty() => sps::size(&sets.sps)?,
             _ => return None,
         };
         let sets = if codec == Codec::H264 {

@@ -4,9 +4,10 @@
 #![allow(clippy::unwrap_used)]
 
 use super::depacketizer::{Depacketizer, Frame, Packet};
-use super::h264::{self, ParameterSets};
+use super::h264::ParameterSets;
 use super::manifest::Manifest;
 use super::segment::{Limits, Segment, Segmenter, sha256};
+use crate::stream::sps;
 use bytes::Bytes;
 use forward::Codec;
 use mp4_atom::{Any, DecodeMaybe as _};
@@ -111,7 +112,7 @@ fn a_picture_s_size_is_read_from_its_parameter_set() {
             .step_by(2)
             .map(|at| u8::from_str_radix(&sps[at..at + 2], 16).unwrap())
             .collect();
-        assert_eq!(h264::size(&bytes), expect, "{sps}");
+        assert_eq!(sps::size(&bytes), expect, "{sps}");
     }
     check("6742c00dd901419f9f0110000003001000000303c0f142a480", Some((320, 180)));
     check(
@@ -302,7 +303,7 @@ proptest! {
             record(codec, frames, depacketizer.sets());
         }
         for (payload, _) in &payloads {
-            h264::size(payload);
+            sps::size(payload);
         }
     }
 }

@@ -3,19 +3,15 @@
 //! `TonicControl` implements `RelayControl` with one gRPC channel per peer. A node that uses TLS supplies its own
 //! dialer, and tests may substitute the whole trait. The server is in `media::relay_service`.
 
-use crate::{ControlError, Media, MediaError, Peer};
+use crate::{ControlError, Peer};
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use proto::relay::v1::relay_client::RelayClient;
-use proto::relay::v1::relay_server::{Relay, RelayServer as Generated};
-use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeReply, UnsubscribeRequest};
+use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
 use std::collections::HashMap;
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Request, Response, Status};
-
-/// The relay gRPC service, ready to mount.
-pub type RelayServer = Generated<RelayService>;
+use tonic::{Request, Status};
 
 /// Calls a peer's relay service.
 #[async_trait]
@@ -24,53 +20,6 @@ pub trait RelayControl: Send + Sync + 'static {
     async fn subscribe(&self, peer: &Peer, request: SubscribeRequest) -> Result<SubscribeReply, ControlError>;
     /// Releases a lease.
     async fn unsubscribe(&self, peer: &Peer, request: UnsubscribeRequest) -> Result<(), ControlError>;
-}
-
-/// Serves other nodes' subscriptions from a `Media`.
-pub struct RelayService {
-    media: Media,
-}
-
-pub(crate) fn server(media: Media) -> RelayServer {
-    Generated::new(RelayService { media })
-}
-
-/// Request extension with the calling node's id, taken from its TLS certificate. Without it, callers are not checked.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Speaker(pub u64);
-
-/// A node may manage only its own leases, because a lease determines where the key and the packets are sent.
-fn authorize<T>(request: &Request<T>, node: u64) -> Result<(), Status> {
-    match request.extensions().get::<Speaker>() {
-        Some(Speaker(speaker)) if *speaker != node => Err(Status::permission_denied(format!(
-            "[not_yours] a lease of node {node}, and node {speaker} asks"
-        ))),
-        _ => Ok(()),
-    }
-}
-
-fn status(error: MediaError) -> Status {
-    match error {
-        MediaError::NotFound => Status::not_found(error.to_string()),
-        MediaError::Busy(_) => Status::resource_exhausted(error.to_string()),
-        MediaError::Unavailable(_) => Status::unavailable(error.to_string()),
-        _ => Status::invalid_argument(error.to_string()),
-    }
-}
-
-#[async_trait]
-impl Relay for RelayService {
-    async fn subscribe(&self, request: Request<SubscribeRequest>) -> Result<Response<SubscribeReply>, Status> {
-        authorize(&request, request.get_ref().node)?;
-        let reply = self.media.subscribe(request.into_inner()).await.map_err(status)?;
-        Ok(Response::new(reply))
-    }
-
-    async fn unsubscribe(&self, request: Request<UnsubscribeRequest>) -> Result<Response<UnsubscribeReply>, Status> {
-        authorize(&request, request.get_ref().node)?;
-        self.media.unsubscribe(request.get_ref());
-        Ok(Response::new(UnsubscribeReply {}))
-    }
 }
 
 /// Creates a channel from a node id and its endpoint.

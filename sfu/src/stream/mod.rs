@@ -13,12 +13,13 @@
 pub(crate) mod capture_time;
 mod fence;
 mod resolution;
+pub(crate) mod sps;
+pub(crate) mod tap;
 
 use crate::metrics;
-use crate::record::tap::Tap;
 use crate::stream::capture_time::CaptureTiming;
 use crate::stream::fence::StreamFence;
-use crate::stream::resolution;
+use crate::stream::tap::Tap;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
 use forward::Codec;

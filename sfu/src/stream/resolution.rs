@@ -1,6 +1,6 @@
 //! Reads a keyframe's resolution, which orders simulcast layers and is compared with a viewer's height limit.
 
-use crate::record::h264;
+use crate::stream::sps;
 use forward::Codec;
 
 /// H.264 NAL unit types: sequence parameter set and aggregation packet (RFC 6184).
@@ -19,7 +19,7 @@ pub(crate) fn size(codec: Codec, payload: &[u8]) -> Option<(u16, u16)> {
         }
         _ => payload,
     };
-    h264::size(unit).filter(|_| unit.first().is_some_and(|first| first & 0x1f == SPS))
+    sps::size(unit).filter(|_| unit.first().is_some_and(|first| first & 0x1f == SPS))
 }
 
 #[cfg(test)]

@@ -8,7 +8,6 @@
 
 #![allow(clippy::unwrap_used)]
 
-use crate::net::tcp;
 use crate::net::tcp_queue::SendQueue;
 use crate::signaling::candidates::Candidates;
 use crate::signaling::publisher_offer;
@@ -19,6 +18,7 @@ use crate::stream::capture_time::ABS_CAPTURE_TIME_URI;
 use crate::subscriber::rtcp::{self, RtcpMessage};
 use crate::testing::fixtures::offer;
 use crate::transport::{IceCredentials, stun};
+use crate::worker::tcp_listener;
 use forward::Codec;
 use forward::rtp::{Extensions, Header, Stamp, rewrite};
 use forward::trunk::Frame;
@@ -205,7 +205,7 @@ fn unframe(mut bytes: &[u8]) -> Vec<Vec<u8>> {
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(async {
         let (mut frames, mut buffer) = (Vec::new(), vec![0; 2_048]);
-        while let Some(length) = tcp::read_frame(&mut bytes, &mut buffer).await {
+        while let Some(length) = tcp_listener::read_frame(&mut bytes, &mut buffer).await {
             frames.push(buffer[..length].to_vec());
         }
         frames

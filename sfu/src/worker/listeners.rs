@@ -11,9 +11,10 @@
 
 use crate::config::Options;
 use crate::net::send_batch::Egress;
-use crate::net::tcp::{self, TcpConnections};
+use crate::net::tcp::TcpConnections;
 use crate::signaling::candidates::Candidates;
 use crate::worker::mux::{self, ViewerMux};
+use crate::worker::tcp_listener;
 use socket2::{Domain, Socket, Type};
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
@@ -63,7 +64,7 @@ impl Listeners {
         let tcp = match options.tcp_port {
             Some(port) => ips
                 .map(|ip| SocketAddr::new(ip, port))
-                .map(|address| tcp::bind(address, v6_only).map_err(|error| bind_error("TCP", address, &error)))
+                .map(|address| tcp_listener::bind(address, v6_only).map_err(|error| bind_error("TCP", address, &error)))
                 .collect::<io::Result<Vec<_>>>()?,
             None => Vec::new(),
         };
@@ -115,7 +116,7 @@ impl Listeners {
         }
         for listener in self.tcp {
             let listener = tokio::net::TcpListener::from_std(listener)?;
-            let listening = tcp::listen(listener, mux.clone(), options.clone(), stop.clone(), tasks.clone());
+            let listening = tcp_listener::listen(listener, mux.clone(), options.clone(), stop.clone(), tasks.clone());
             tasks.spawn(listening);
         }
         Ok(())

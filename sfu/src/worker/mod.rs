@@ -14,6 +14,7 @@
 mod balancer;
 pub(crate) mod listeners;
 pub(crate) mod mux;
+pub(crate) mod tcp_listener;
 
 use crate::config::Options;
 use crate::metrics::{self, ResidenceSampler};

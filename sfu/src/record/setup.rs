@@ -7,12 +7,12 @@
 //! The tap never blocks the packet path. If its queue is full, the packet is dropped: the depacketizer sees the gap and
 //! waits for a keyframe, and the segment is marked `lossy`.
 
-use crate::metrics;
 use crate::record::backlog::Backlog;
 use crate::record::manifest::Manifest;
 use crate::record::recorder::Recorder;
 use crate::record::writer::{Shelf, Writer};
-use crate::stream::{LiveStream, MediaClock, StoredPacket};
+use crate::stream::tap::Tap;
+use crate::stream::{LiveStream, MediaClock};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -42,33 +42,6 @@ pub struct Recording {
     pub segments: usize,
     /// Maximum packets queued for the recorder, per stream.
     pub packets: usize,
-}
-
-/// A packet queued for the recorder.
-#[derive(Debug)]
-pub(super) struct TappedPacket {
-    pub(super) track: u8,
-    pub(super) sequence: u64,
-    pub(super) stored: Arc<StoredPacket>,
-}
-
-/// The sending end of the recorder's queue.
-#[derive(Debug)]
-pub(crate) struct Tap(mpsc::Sender<TappedPacket>);
-
-impl Tap {
-    /// Queues a packet, or drops it if the queue is full.
-    pub(crate) fn offer(&self, track: u8, sequence: u64, stored: &Arc<StoredPacket>) {
-        let stored = stored.clone();
-        let packet = TappedPacket {
-            track,
-            sequence,
-            stored,
-        };
-        if let Err(mpsc::error::TrySendError::Full(_)) = self.0.try_send(packet) {
-            metrics::dropped("record");
-        }
-    }
 }
 
 /// The stream to record.
