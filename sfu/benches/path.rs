@@ -6,29 +6,29 @@
 #![allow(clippy::print_stdout)]
 
 use ring::digest::{SHA256, digest};
-use sfu::bench::{Show, send};
+use sfu::bench::{Workload, send};
 use std::thread;
 use std::time::{Duration, Instant};
 
 const ROUNDS: usize = 5;
-const SHOW: Show = Show {
+const WORKLOAD: Workload = Workload {
     threads: 1,
     viewers: 200,
     packets: 6,
-    pictures: 600,
+    frames: 600,
 };
 
 fn packets_per_s(threads: usize) -> Result<f64, sfu::MediaError> {
-    let sent = send(&Show { threads, ..SHOW })?;
+    let sent = send(&Workload { threads, ..WORKLOAD })?;
     Ok(sent.packets as f64 / sent.took.as_secs_f64())
 }
 
 /// SHA-256 throughput with the given number of threads.
 fn digests_per_s(threads: usize) -> f64 {
-    const FOR: Duration = Duration::from_millis(500);
+    const DURATION: Duration = Duration::from_millis(500);
     let work = || {
         let (began, mut done) = (Instant::now(), 0_u64);
-        while began.elapsed() < FOR {
+        while began.elapsed() < DURATION {
             std::hint::black_box(digest(&SHA256, &[7; 16_384]));
             done += 1;
         }
@@ -38,7 +38,7 @@ fn digests_per_s(threads: usize) -> f64 {
         let threads: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
         threads.into_iter().filter_map(|thread| thread.join().ok()).sum()
     });
-    done as f64 / FOR.as_secs_f64()
+    done as f64 / DURATION.as_secs_f64()
 }
 
 fn median(mut values: Vec<f64>) -> f64 {
@@ -52,7 +52,7 @@ fn main() -> Result<(), sfu::MediaError> {
         let (single, double) = (packets_per_s(1)?, packets_per_s(2)?);
         let cores = digests_per_s(2) / digests_per_s(1);
         println!(
-            "round {round}: {:.2} us a packet by one thread; two send {:.2} times as much, and compute {cores:.2} times",
+            "round {round}: {:.2} us per packet on one thread; two-thread speedup {:.2} sending, {cores:.2} computing",
             1e6 / single,
             double / single
         );
@@ -62,7 +62,7 @@ fn main() -> Result<(), sfu::MediaError> {
     }
     println!(
         r#"{{"bench":"path","viewers":{},"us_per_packet":{:.2},"ratio_two_threads":{:.2},"ratio_two_cores":{:.2}}}"#,
-        SHOW.viewers,
+        WORKLOAD.viewers,
         median(one),
         median(ratios),
         median(machine)

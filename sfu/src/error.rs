@@ -4,7 +4,7 @@
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MediaError {
     /// The SDP is malformed or lacks something WebRTC requires (ICE credentials, a fingerprint, BUNDLE).
-    #[error("the SDP can't be used: {0}")]
+    #[error("invalid SDP: {0}")]
     BadSdp(&'static str),
     /// The SDP is longer than `Options::sdp_max`.
     #[error("the SDP is longer than {0} bytes")]
@@ -19,7 +19,7 @@ pub enum MediaError {
     #[error("this node is full: {0}")]
     Busy(&'static str),
     /// The operation is not supported.
-    #[error("not supported here: {0}")]
+    #[error("not supported: {0}")]
     Unsupported(&'static str),
     /// The SFU is shutting down or failed internally.
     #[error("media is unavailable: {0}")]

@@ -140,15 +140,15 @@ fn start_workers(
     let egress = Arc::new(sockets.egress(tcp).map_err(unavailable)?);
     let mut threads = Vec::new();
     for (index, inputs) in receivers.into_iter().enumerate() {
-        let is_handshake_worker = index == send_workers;
-        let name = if is_handshake_worker {
+        let is_handshaker = index == send_workers;
+        let name = if is_handshaker {
             "media-joins".to_string()
         } else {
             format!("media-lane-{index}")
         };
         let worker = Worker::new(
             index,
-            is_handshake_worker,
+            is_handshaker,
             inputs,
             egress.clone(),
             mux.clone(),
@@ -157,7 +157,7 @@ fn start_workers(
         );
         threads.push(
             std::thread::Builder::new()
-                .random_id(name)
+                .name(name)
                 .spawn(move || worker.run())
                 .map_err(unavailable)?,
         );
@@ -233,7 +233,7 @@ impl Media {
             trunk: trunk_addr,
         });
         inner.tasks.spawn(sweep(Arc::downgrade(&inner), inner.stop.clone()));
-        tracing::info!(%udp, trunk = %trunk_addr, "media is up");
+        tracing::info!(%udp, trunk = %trunk_addr, "SFU started");
         Ok(Media { inner })
     }
 
@@ -313,7 +313,7 @@ impl Media {
         {
             Ok(())
         } else {
-            count_refusal(Err(MediaError::Busy("lane")))
+            count_refusal(Err(MediaError::Busy("worker queue")))
         }
     }
 
@@ -421,7 +421,7 @@ async fn poll_until(timeout: Duration, is_done: impl Fn() -> bool) {
 fn count_refusal<T>(result: Result<T, MediaError>) -> Result<T, MediaError> {
     if let Err(error) = &result {
         metrics::refused(error.code());
-        tracing::debug!(code = error.code(), %error, "a media request is refused");
+        tracing::debug!(code = error.code(), %error, "media request refused");
     }
     result
 }
@@ -458,7 +458,7 @@ async fn sweep(media: Weak<Inner>, stop: CancellationToken) {
         media.hubs.lock().retain(|_, hub| {
             let (ended, _) = hub.demand(|demand| demand.expire(now));
             for node in ended {
-                tracing::info!(auction = %hub.auction, node, "a relay's lease ended");
+                tracing::info!(auction = %hub.auction, node, "child relay's lease expired");
             }
             let keep = !hub.is_idle();
             if !keep {
@@ -485,7 +485,7 @@ impl Inner {
             return Ok((hub.clone(), enter(hub)));
         }
         if hubs.len() >= self.options.stages_max {
-            return Err(MediaError::Busy("stages"));
+            return Err(MediaError::Busy("streams"));
         }
         let age = self.options.replay_age;
         let hub = StreamHub::new(auction, self.wakers.clone(), self.relay.clone(), self.clock, age);
@@ -504,9 +504,9 @@ impl Inner {
 
     /// Emits a stream event. Waits for channel capacity, because events must not be lost.
     pub(crate) async fn emit(&self, event: StreamEvent) {
-        tracing::info!(?event, "stream");
+        tracing::info!(?event, "stream event");
         if self.events.send(event).await.is_err() {
-            tracing::warn!("nobody listens to stream events");
+            tracing::warn!("stream event dropped: the receiver is closed");
         }
     }
 
@@ -571,9 +571,9 @@ impl Inner {
             .try_send(self.mux.send_workers(), Input::Adopt(Box::new(viewer)))
         {
             self.mux.remove(number);
-            return Err(MediaError::Busy("joins"));
+            return Err(MediaError::Busy("handshake queue"));
         }
-        tracing::debug!(viewer = number, auction, "a viewer joins");
+        tracing::debug!(viewer = number, auction, "viewer joining");
         Ok(Answer { session, sdp })
     }
 
@@ -600,7 +600,7 @@ impl Inner {
             },
         };
         if !self.mux.send_to_viewer(viewer, input) {
-            return Err(MediaError::Busy("lane"));
+            return Err(MediaError::Busy("worker queue"));
         }
         Ok(Some(answer))
     }

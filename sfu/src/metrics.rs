@@ -24,73 +24,89 @@ const RECORDED: &str = "rushroom_media_recorded_segments_total";
 
 /// Registers the metrics' descriptions. Called once at startup.
 pub(crate) fn describe() {
+    describe_packets();
+    describe_sessions();
+    initialize();
+}
+
+fn describe_packets() {
     describe_counter!(
         PACKETS_IN,
         Unit::Count,
-        "RTP packets taken in, by way: publisher or trunk"
+        "RTP packets received, by source (way): publisher or trunk"
     );
-    describe_counter!(PACKETS_OUT, Unit::Count, "RTP packets sent, by way: viewer or trunk");
+    describe_counter!(
+        PACKETS_OUT,
+        Unit::Count,
+        "RTP packets sent, by destination (way): viewer or trunk"
+    );
     describe_counter!(
         PACKETS_LOST,
         Unit::Count,
-        "RTP packets given up on a trunk after all retries"
+        "RTP packets lost on a trunk after all retries"
     );
     describe_counter!(
         FEC_RECOVERED,
         Unit::Count,
-        "RTP packets lost on a trunk and had from a parity, without asking"
+        "RTP packets lost on a trunk and recovered by FEC"
     );
     describe_counter!(
         RETRANSMITTED,
         Unit::Count,
-        "RTP packets sent again, by way: viewer or trunk"
+        "RTP packets retransmitted, by destination (way): viewer or trunk"
     );
     describe_counter!(
         PARENT_FAILOVERS,
         Unit::Count,
-        "Streams for which a spare was asked since the parent had fallen silent"
+        "Failovers of a relayed stream from a silent parent to its standby"
     );
     describe_counter!(
         DROPPED,
         Unit::Count,
-        "Work dropped because a bound was reached, by where"
+        "Packets and messages dropped by the SFU, by cause (where)"
     );
     describe_counter!(
         KEYFRAME_REQUESTS,
         Unit::Count,
-        "Keyframe asks sent upward, by way: publisher or trunk"
+        "Keyframe requests sent upstream, by destination (way): publisher or trunk"
     );
+}
+
+fn describe_sessions() {
     describe_gauge!(VIEWERS, Unit::Count, "Viewers connected to this node");
     describe_gauge!(PUBLISHERS, Unit::Count, "Publishers connected to this node");
     describe_counter!(REFUSED, Unit::Count, "Media requests refused, by code");
-    describe_histogram!(JOIN, Unit::Seconds, "A viewer's offer to its open connection");
+    describe_histogram!(
+        JOIN,
+        Unit::Seconds,
+        "Time from a viewer's offer to the end of its DTLS handshake"
+    );
     describe_histogram!(
         RESIDENCE,
         Unit::Seconds,
-        "From a packet's arrival at this node to its sending to a viewer; of each portion's first packet, one portion in 17"
+        "Time from a packet's arrival at this node until it is sent to a viewer; samples the oldest packet of one send in 17"
     );
-    describe_histogram!(TRUNK_ROUND_TRIP, Unit::Seconds, "Round trip of a trunk");
+    describe_histogram!(TRUNK_ROUND_TRIP, Unit::Seconds, "Round-trip time to a parent relay");
     describe_histogram!(
         DELAY,
         Unit::Seconds,
-        "Delay of pictures on the way to this node, by leg: uplink (capture to whole at the origin) or hop (whole at the parent, on average, to whole here); one picture in 16"
+        "Video frame delay, by leg: uplink (capture to complete at the origin) or hop (complete at the parent, on average, to complete here); samples one frame in 16"
     );
     describe_counter!(
         LAYER_CHANGES,
         Unit::Count,
-        "Viewers that went on with another layer of their picture, to: higher or lower"
+        "Simulcast layer switches of viewers, by direction (to): higher or lower"
     );
     describe_gauge!(
         SHED_LAYERS,
         Unit::Count,
-        "Layers that each viewer of a lane does without, since it has too much to send; above 0 in all lanes nobody new is taken"
+        "Simulcast layers that an overloaded send worker (lane) withholds from its viewers; new viewers are refused while all workers are above 0"
     );
     describe_counter!(
         RECORDED,
         Unit::Count,
-        "Segments of recordings, by outcome: stored, dropped (too many waited for the store) or failed (the store refused one)"
+        "Recording segments, by outcome: stored, dropped (the queue to the store was full) or failed (the store returned an error)"
     );
-    initialize();
 }
 
 /// Exports the series at zero, so that an alert on an increase also sees the first one.

@@ -4,16 +4,16 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-mod capture;
-mod cascade;
-mod doors;
-mod hop;
-mod insider;
-mod layers;
+mod ice;
+mod impaired_network;
+mod interop;
+mod lip_sync;
+mod malformed;
+mod misbehaving_viewer;
 mod one_node;
-mod peers;
 mod record;
 mod relay;
-mod rubbish;
+mod relay_failover;
+mod simulcast;
 mod support;
-mod weather;
+mod trunk_loss;

@@ -1,18 +1,18 @@
 //! Publishing and viewing on a single node: join order, takeover, packet loss and session cleanup.
 
-use crate::support::{Direct, Wire, is_media, more_frames, nodes, until, within};
+use crate::support::{DirectSignal, LossyProxy, is_media, more_frames, nodes, until, within};
 use client::media::{Publisher, PublisherOptions, Viewer, ViewerOptions};
 use sfu::StreamEvent;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn frames_flow_and_the_end_is_told() {
+async fn frames_flow_and_the_end_raises_an_event() {
     let mut nodes = nodes(&["east"]).await;
     let publisher = nodes[0].publish("lamp");
     let stream = nodes[0].up().await;
     let viewer = nodes[0].view("lamp", 1);
-    let seen = until(&viewer, "a second of video and sound", |s| {
+    let seen = until(&viewer, "a second of video and audio", |s| {
         s.frames >= 20 && s.audio_packets >= 20
     })
     .await;
@@ -37,7 +37,7 @@ async fn frames_flow_and_the_end_is_told() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_viewer_may_come_first() {
+async fn viewer_may_connect_before_the_publisher() {
     let mut nodes = nodes(&["east"]).await;
     let viewer = nodes[0].view("lamp", 1);
     until(&viewer, "an open connection", |s| s.connected).await;
@@ -51,7 +51,7 @@ async fn a_viewer_may_come_first() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_newcomer_starts_with_the_keyframe_that_is_here_already() {
+async fn new_viewer_starts_from_the_cached_keyframe() {
     let mut nodes = nodes(&["east"]).await;
     let publisher = nodes[0].publish("lamp");
     nodes[0].up().await;
@@ -60,7 +60,7 @@ async fn a_newcomer_starts_with_the_keyframe_that_is_here_already() {
     let second = nodes[0].view("lamp", 1);
     let seen = until(&second, "the first frame", |s| s.frames >= 1).await;
     assert!(seen.keyframes >= 1, "the first frame is a keyframe: {seen:?}");
-    assert_eq!(seen.missing, 0, "what is replayed has no hole: {seen:?}");
+    assert_eq!(seen.missing, 0, "the replayed GOP has no gap: {seen:?}");
     for viewer in [first, second] {
         viewer.stop().await;
     }
@@ -71,7 +71,7 @@ async fn a_newcomer_starts_with_the_keyframe_that_is_here_already() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_second_publisher_takes_over_and_viewers_stay() {
     let mut nodes = nodes(&["east"]).await;
-    let once = Direct {
+    let once = DirectSignal {
         once: true,
         ..nodes[0].whip("lamp")
     };
@@ -99,11 +99,11 @@ async fn a_second_publisher_takes_over_and_viewers_stay() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_publisher_that_vanishes_is_told_after_its_grace() {
+async fn lost_publisher_is_reported_after_the_grace_period() {
     let mut nodes = nodes(&["east"]).await;
     let cut = Arc::new(AtomicBool::new(false));
     // `once` keeps the publisher from reconnecting after the link is cut.
-    let by_wire = Direct {
+    let by_wire = DirectSignal {
         cut: Some(cut.clone()),
         once: true,
         ..nodes[0].whip("lamp")
@@ -123,20 +123,20 @@ async fn a_publisher_that_vanishes_is_told_after_its_grace() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_viewer_loses_it_gets_again() {
+async fn lost_packets_are_retransmitted_to_a_viewer() {
     let mut nodes = nodes(&["east"]).await;
     let publisher = nodes[0].publish("lamp");
     nodes[0].up().await;
-    let wire = Wire::to(nodes[0].media.udp_addr(), 10, is_media, Arc::default()).await;
-    let lossy = Direct {
-        via: Some(wire.address),
+    let proxy = LossyProxy::to(nodes[0].media.udp_addr(), 10, is_media, Arc::default()).await;
+    let lossy = DirectSignal {
+        via: Some(proxy.address),
         ..nodes[0].whep("lamp", 1)
     };
     let viewer = Viewer::start(ViewerOptions::default(), Arc::new(lossy));
     until(&viewer, "a while of lossy video", |s| s.frames >= 60).await;
     assert!(
-        wire.lost.load(Ordering::Relaxed) >= 20,
-        "the wire loses every tenth packet"
+        proxy.lost.load(Ordering::Relaxed) >= 20,
+        "the proxy drops every tenth packet"
     );
     // Gaps are repaired as fast as they appear, so at some moment there is none.
     let seen = until(&viewer, "no packet missing", |s| s.missing == 0).await;
@@ -147,7 +147,7 @@ async fn what_a_viewer_loses_it_gets_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn offers_that_are_no_offers_are_refused_and_leave_nothing_behind() {
+async fn invalid_requests_are_rejected_and_leave_no_state() {
     let nodes = nodes(&["east"]).await;
     let media = &nodes[0].media;
     let long = "v=0\r\n".to_string() + &"a=x\r\n".repeat(20_000);
@@ -181,7 +181,7 @@ async fn offers_that_are_no_offers_are_refused_and_leave_nothing_behind() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_viewer_that_leaves_is_forgotten() {
+async fn departed_viewer_is_removed() {
     let mut nodes = nodes(&["east"]).await;
     let publisher = nodes[0].publish("lamp");
     nodes[0].up().await;
@@ -195,7 +195,7 @@ async fn a_viewer_that_leaves_is_forgotten() {
             tokio::task::yield_now().await;
         }
     };
-    within("the viewer to be forgotten", gone).await;
+    within("the viewer to be removed", gone).await;
     publisher.stop().await;
     nodes[0].stop().await;
 }

@@ -1,7 +1,7 @@
 //! Recording of a live stream: the manifest matches the files, a stalled store does not affect viewers, and the highest
 //! layer is recorded.
 
-use crate::support::layered::Seller;
+use crate::support::simulcast::SimulcastPublisher;
 use crate::support::{Node, until, within};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -18,13 +18,13 @@ use tokio::sync::{mpsc, watch};
 
 /// A store that blocks while `open` is false, and passes each file to a channel.
 #[derive(Debug)]
-struct Gated {
+struct GatedStore {
     open: watch::Receiver<bool>,
     files: mpsc::UnboundedSender<(String, Bytes)>,
 }
 
 #[async_trait]
-impl Shelf for Gated {
+impl Shelf for GatedStore {
     async fn put(&self, path: &str, bytes: Bytes) -> Result<(), ShelfError> {
         let mut open = self.open.clone();
         open.wait_for(|open| *open).await.expect("the test runs");
@@ -35,9 +35,9 @@ impl Shelf for Gated {
 
 /// An auction clock that advances 500 ms per reading.
 #[derive(Debug, Default)]
-struct Steps(AtomicU64);
+struct SteppingClock(AtomicU64);
 
-impl Stamps for Steps {
+impl Stamps for SteppingClock {
     fn now(&self, auction: &str) -> Option<u64> {
         assert_eq!(auction, "lamp");
         Some(500 * self.0.fetch_add(1, Ordering::Relaxed))
@@ -45,12 +45,12 @@ impl Stamps for Steps {
 }
 
 /// The files that have been stored.
-struct Store {
+struct StoredFiles {
     files: mpsc::UnboundedReceiver<(String, Bytes)>,
     held: HashMap<String, Bytes>,
 }
 
-impl Store {
+impl StoredFiles {
     /// Waits for a manifest that satisfies `met`.
     async fn manifest(&mut self, what: &str, met: impl Fn(&Manifest) -> bool) -> Manifest {
         within(what, async {
@@ -69,7 +69,7 @@ impl Store {
     }
 }
 
-async fn recording(open: watch::Receiver<bool>) -> (Node, Store) {
+async fn recording(open: watch::Receiver<bool>) -> (Node, StoredFiles) {
     let (files, came) = mpsc::unbounded_channel();
     let options = Options {
         node: 1,
@@ -77,8 +77,8 @@ async fn recording(open: watch::Receiver<bool>) -> (Node, Store) {
         publisher_grace: Duration::from_millis(500),
         record: Some(Recording {
             node: 1,
-            stamps: Arc::new(Steps::default()),
-            shelf: Arc::new(Gated { open, files }),
+            stamps: Arc::new(SteppingClock::default()),
+            shelf: Arc::new(GatedStore { open, files }),
             segment: Duration::from_millis(500),
             segment_bytes: 8 << 20,
             segments: 1,
@@ -87,7 +87,7 @@ async fn recording(open: watch::Receiver<bool>) -> (Node, Store) {
         ..Options::default()
     };
     let node = Node::start_as(options, Arc::new(TonicControl::plain())).await;
-    let store = Store {
+    let store = StoredFiles {
         files: came,
         held: HashMap::new(),
     };
@@ -110,7 +110,7 @@ fn samples(fragment: &[u8]) -> HashMap<u32, usize> {
 }
 
 /// Asserts that every file listed in the manifest exists with the listed digest.
-fn check(store: &Store, manifest: &Manifest) {
+fn check(store: &StoredFiles, manifest: &Manifest) {
     let file = |name: &str| {
         store
             .held
@@ -120,14 +120,14 @@ fn check(store: &Store, manifest: &Manifest) {
         assert_eq!(file(&init.name).map(|bytes| sha256(bytes)).as_ref(), Some(&init.sha256));
     }
     for entry in manifest.segments.iter().filter(|entry| !entry.missing) {
-        let bytes = file(&entry.name).unwrap_or_else(|| panic!("{} is named and not there", entry.name));
+        let bytes = file(&entry.name).unwrap_or_else(|| panic!("{} is listed but not stored", entry.name));
         assert_eq!((sha256(bytes), bytes.len() as u64), (entry.sha256.clone(), entry.bytes));
-        assert!(samples(bytes)[&1] > 0, "{} has pictures", entry.name);
+        assert!(samples(bytes)[&1] > 0, "{} has video samples", entry.name);
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stream_is_recorded_while_it_is_live_and_its_end_is_told() {
+async fn stream_is_recorded_live_and_completed_at_its_end() {
     let (mut node, mut store) = recording(watch::channel(true).1).await;
     let publisher = node.publish("lamp");
     let stream = node.up().await;
@@ -140,23 +140,23 @@ async fn a_stream_is_recorded_while_it_is_live_and_its_end_is_told() {
     );
     check(&store, &live);
     publisher.stop().await;
-    let whole = store.manifest("the end", |manifest| manifest.complete).await;
-    check(&store, &whole);
+    let finished = store.manifest("the end", |manifest| manifest.complete).await;
+    check(&store, &finished);
     assert!(
-        whole.segments.iter().all(|entry| !entry.missing && !entry.lossy),
-        "{whole:?}"
+        finished.segments.iter().all(|entry| !entry.missing && !entry.lossy),
+        "{finished:?}"
     );
     assert!(
-        whole.inits.last().is_some_and(|init| init.codecs.ends_with("opus")),
-        "{whole:?}"
+        finished.inits.last().is_some_and(|init| init.codecs.ends_with("opus")),
+        "{finished:?}"
     );
-    for pair in whole.segments.windows(2) {
+    for pair in finished.segments.windows(2) {
         assert_eq!(pair[0].start_us + pair[0].duration_us, pair[1].start_us);
-        assert!(pair[0].duration_us >= 500_000, "{whole:?}");
+        assert!(pair[0].duration_us >= 500_000, "{finished:?}");
     }
     // The clock is sampled once a second, and each sample is attached to at most one segment.
-    let marks: Vec<_> = whole.segments.iter().filter_map(|entry| entry.mark).collect();
-    assert!(marks.len() >= 2, "{whole:?}");
+    let marks: Vec<_> = finished.segments.iter().filter_map(|entry| entry.mark).collect();
+    assert!(marks.len() >= 2, "{finished:?}");
     for pair in marks.windows(2) {
         assert!(pair[0].at_us + 1_000_000 <= pair[1].at_us && pair[0].stamp_ms < pair[1].stamp_ms);
     }
@@ -164,7 +164,7 @@ async fn a_stream_is_recorded_while_it_is_live_and_its_end_is_told() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_store_that_does_not_answer_costs_viewers_nothing() {
+async fn stalled_store_does_not_affect_viewers() {
     let (open, gate) = watch::channel(false);
     let (mut node, mut store) = recording(gate).await;
     let publisher = node.publish("lamp");
@@ -175,53 +175,53 @@ async fn a_store_that_does_not_answer_costs_viewers_nothing() {
     assert_eq!((seen.missing, seen.connections), (0, 1), "{seen:?}");
     open.send_replace(true);
     let after = store
-        .manifest("a segment after the hole", |manifest| {
+        .manifest("a segment after the gap", |manifest| {
             let hole = manifest.segments.iter().position(|entry| entry.missing);
             hole.is_some_and(|at| manifest.segments[at..].iter().any(|entry| !entry.missing))
         })
         .await;
     check(&store, &after);
     publisher.stop().await;
-    let whole = store.manifest("the end", |manifest| manifest.complete).await;
-    check(&store, &whole);
+    let finished = store.manifest("the end", |manifest| manifest.complete).await;
+    check(&store, &finished);
     viewer.stop().await;
     node.stop().await;
 }
 
 /// The heights of a fragment's VP8 keyframes, found by their start code.
-fn rows(fragment: &[u8]) -> Vec<u16> {
+fn height(fragment: &[u8]) -> Vec<u16> {
     let starts = fragment.windows(7).filter(|bytes| bytes[..3] == [0x9d, 0x01, 0x2a]);
-    let mut rows: Vec<u16> = starts.map(|bytes| u16::from_le_bytes([bytes[5], bytes[6]])).collect();
-    rows.dedup();
-    rows
+    let mut height: Vec<u16> = starts.map(|bytes| u16::from_le_bytes([bytes[5], bytes[6]])).collect();
+    height.dedup();
+    height
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_largest_size_that_is_sent_is_recorded() {
+async fn highest_active_layer_is_recorded() {
     let (mut node, mut store) = recording(watch::channel(true).1).await;
     let media = node.media.clone();
-    let seller = Seller::start(async |offer| media.publish("lamp", &offer).await.unwrap().sdp).await;
+    let publisher = SimulcastPublisher::start(async |offer| media.publish("lamp", &offer).await.unwrap().sdp).await;
     node.up().await;
-    let pieces = |least: usize| move |manifest: &Manifest| manifest.segments.len() >= least;
-    let first = store.manifest("two segments", pieces(2)).await;
+    let at_least = |least: usize| move |manifest: &Manifest| manifest.segments.len() >= least;
+    let first = store.manifest("two segments", at_least(2)).await;
     // The publisher pauses its highest layer and later resumes it.
-    seller.on[2].store(false, Ordering::Relaxed);
-    let narrow = store.manifest("more of them", pieces(first.segments.len() + 5)).await;
-    seller.on[2].store(true, Ordering::Relaxed);
-    store.manifest("still more", pieces(narrow.segments.len() + 5)).await;
-    seller.stop().await;
-    let whole = store.manifest("the end", |manifest| manifest.complete).await;
-    check(&store, &whole);
-    let sizes = whole.segments.iter().flat_map(|entry| {
-        let path = format!("{}/{}/{}", whole.auction, whole.stream, entry.name);
-        rows(&store.held[&path])
+    publisher.on[2].store(false, Ordering::Relaxed);
+    let narrow = store.manifest("more of them", at_least(first.segments.len() + 5)).await;
+    publisher.on[2].store(true, Ordering::Relaxed);
+    store.manifest("still more", at_least(narrow.segments.len() + 5)).await;
+    publisher.stop().await;
+    let finished = store.manifest("the end", |manifest| manifest.complete).await;
+    check(&store, &finished);
+    let sizes = finished.segments.iter().flat_map(|entry| {
+        let path = format!("{}/{}/{}", finished.auction, finished.stream, entry.name);
+        height(&store.held[&path])
     });
     let mut sizes: Vec<u16> = sizes.collect();
     sizes.dedup();
     assert_eq!(sizes, [720, 360, 720]);
-    assert_eq!(whole.inits.len(), 1, "one file plays all of it");
-    for pair in whole.segments.windows(2) {
-        assert_eq!(pair[0].start_us + pair[0].duration_us, pair[1].start_us, "{whole:?}");
+    assert_eq!(finished.inits.len(), 1, "all layers share one initialization segment");
+    for pair in finished.segments.windows(2) {
+        assert_eq!(pair[0].start_us + pair[0].duration_us, pair[1].start_us, "{finished:?}");
     }
     node.stop().await;
 }

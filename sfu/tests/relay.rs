@@ -1,6 +1,6 @@
 //! Relaying between nodes: on-demand subscription, one copy per trunk, loss recovery and a moving origin.
 
-use crate::support::{Node, Wire, acquaint, more_frames, nodes, until, within};
+use crate::support::{LossyProxy, Node, connect_peers, more_frames, nodes, until, within};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use testkit::timing;
@@ -13,28 +13,28 @@ fn is_trunk_media(bytes: &[u8]) -> bool {
 }
 
 /// Origin 1 in the east and relay 2 in the west. A proxy drops one in `every` video packets between them.
-async fn pair(every: u64) -> (Node, Node, Wire) {
+async fn pair(every: u64) -> (Node, Node, LossyProxy) {
     let (rewire, wired) = watch::channel(None);
     let origin = Node::start(1, "east", watch::channel(None).1).await;
     let relay = Node::start(2, "west", wired).await;
-    let wire = Wire::to(relay.media.trunk_addr(), every, is_trunk_media, Arc::default()).await;
-    rewire.send_replace(Some(wire.address));
+    let proxy = LossyProxy::to(relay.media.trunk_addr(), every, is_trunk_media, Arc::default()).await;
+    rewire.send_replace(Some(proxy.address));
     let mut both = vec![origin, relay];
-    acquaint(&both);
+    connect_peers(&both);
     let relay = both.pop().unwrap();
-    (both.pop().unwrap(), relay, wire)
+    (both.pop().unwrap(), relay, proxy)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_viewers_behind_a_relay_are_one_copy() {
-    let (mut origin, relay, wire) = pair(0).await;
+async fn three_viewers_at_a_relay_share_one_copy() {
+    let (mut origin, relay, proxy) = pair(0).await;
     let publisher = origin.publish("lamp");
     origin.up().await;
     let viewers = [relay.view("lamp", 1), relay.view("lamp", 1), relay.view("lamp", 1)];
     for viewer in &viewers {
         more_frames(viewer, 40).await;
     }
-    let (carried, stats) = (wire.carried.load(Ordering::Relaxed), relay.media.stats());
+    let (carried, stats) = (proxy.carried.load(Ordering::Relaxed), relay.media.stats());
     assert_eq!(
         (stats[0].origin, stats[0].viewers, stats[0].lost),
         (false, 3, 0),
@@ -70,16 +70,16 @@ async fn three_viewers_behind_a_relay_are_one_copy() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_the_trunk_loses_is_asked_for_again() {
-    let (mut origin, relay, wire) = pair(7).await;
+async fn trunk_loss_is_repaired_by_nack() {
+    let (mut origin, relay, proxy) = pair(7).await;
     let publisher = origin.publish("lamp");
     origin.up().await;
     let viewer = relay.view("lamp", 1);
     more_frames(&viewer, 80).await;
-    let lost = wire.lost.load(Ordering::Relaxed);
+    let lost = proxy.lost.load(Ordering::Relaxed);
     let stats = relay.media.stats();
-    assert!(lost >= 20, "the wire loses every seventh datagram");
-    assert_eq!(stats[0].lost, 0, "every one of {lost} came again: {stats:?}");
+    assert!(lost >= 20, "the proxy drops every seventh datagram");
+    assert_eq!(stats[0].lost, 0, "all {lost} were retransmitted: {stats:?}");
     until(&viewer, "no packet missing", |s| s.missing == 0).await;
     viewer.stop().await;
     publisher.stop().await;
@@ -88,7 +88,7 @@ async fn what_the_trunk_loses_is_asked_for_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_relays_viewer_may_come_before_the_seller() {
+async fn viewer_at_a_relay_may_connect_before_the_publisher() {
     let mut nodes = nodes(&["east", "west"]).await;
     let viewer = nodes[1].view("lamp", 1);
     until(&viewer, "an open connection", |s| s.connected).await;
@@ -138,7 +138,7 @@ async fn viewers_follow_a_seller_who_moves_to_another_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_relay_of_a_relay_carries_on() {
+async fn stream_crosses_two_relay_hops() {
     // One of the three western nodes is the region's root and serves the other two.
     let mut nodes = nodes(&["east", "west", "west", "west"]).await;
     let publisher = nodes[0].publish("lamp");

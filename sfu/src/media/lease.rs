@@ -28,11 +28,11 @@ impl Inner {
         let remote: SocketAddr = request
             .trunk
             .parse()
-            .map_err(|_| MediaError::BadSdp("a trunk address"))?;
+            .map_err(|_| MediaError::BadSdp("malformed trunk address"))?;
         if request.depth > DEPTH_MAX || request.node == self.options.node {
-            return Err(MediaError::Unsupported("relays that ask each other in a ring"));
+            return Err(MediaError::Unsupported("relay loop"));
         }
-        let draining_error = || MediaError::Unavailable("this node is about to end".into());
+        let draining_error = || MediaError::Unavailable("this node is draining".into());
         if self.draining.is_cancelled() && !self.is_origin(&request.auction) {
             return Err(draining_error());
         }
@@ -41,7 +41,7 @@ impl Inner {
         let issued = self
             .relay
             .issue_key(request.node, request.instance, request.known_key, remote);
-        let (key, secret) = issued.ok_or_else(|| unavailable("no key"))?;
+        let (key, secret) = issued.ok_or_else(|| unavailable("cannot create a trunk key"))?;
         let (hub, (fresh, _)) = self.hub(&request.auction, |hub| {
             hub.demand(|demand| demand.lease(request.node, until, request.depth))
         })?;
@@ -50,7 +50,7 @@ impl Inner {
             self.set_origin(&hub, Some(request.origin));
         }
         if fresh {
-            tracing::info!(auction = %hub.auction, node = request.node, "a relay subscribes");
+            tracing::info!(auction = %hub.auction, node = request.node, "child relay subscribed");
         }
         let known =
             (!request.known_stream.is_empty()).then(|| (request.known_stream.clone(), request.known_tracks as usize));

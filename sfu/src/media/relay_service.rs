@@ -27,7 +27,7 @@ pub struct Speaker(pub u64);
 fn authorize<T>(request: &Request<T>, node: u64) -> Result<(), Status> {
     match request.extensions().get::<Speaker>() {
         Some(Speaker(speaker)) if *speaker != node => Err(Status::permission_denied(format!(
-            "[not_yours] a lease of node {node}, and node {speaker} asks"
+            "[not_yours] node {speaker} may not manage the leases of node {node}"
         ))),
         _ => Ok(()),
     }

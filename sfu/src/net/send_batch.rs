@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_is_of_one_size_to_one_address_and_ends_with_what_is_shorter() {
+    fn gso_batch_has_one_destination_and_ends_at_a_shorter_datagram() {
         check(&[], &[]);
         check(&[(1, 900)], &[(1, 900, 900)]);
         check(&[(1, 900), (1, 900), (1, 900)], &[(1, 900, 2_700)]);
@@ -212,17 +212,17 @@ mod tests {
     }
 
     #[test]
-    fn a_run_is_no_longer_than_the_kernel_takes() {
+    fn gso_batch_respects_kernel_limits() {
         check(&[(1, 100); 65], &[(1, 100, 6_400), (1, 100, 100)]);
         check(&[(1, 1_200); 60], &[(1, 1_200, 64_800), (1, 1_200, 7_200)]);
         check(&[(1, 1_233); 2], &[(1, 1_233, 1_233), (1, 1_233, 1_233)]);
         let mut send_batch = SendBatch::default();
         (0..3).for_each(|_| send_batch.push(address(1), &[0; 9]));
-        assert_eq!(send_batch.gso_batches(1).count(), 3, "a kernel that cuts nothing");
+        assert_eq!(send_batch.gso_batches(1).count(), 3, "without GSO");
     }
 
     #[test]
-    fn what_could_not_be_written_leaves_nothing() {
+    fn failed_write_is_discarded() {
         let mut send_batch = SendBatch::default();
         let fails = |bytes: &mut Vec<u8>| {
             bytes.extend_from_slice(b"half");
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn what_leaves_together_arrives_one_by_one() {
+    fn gso_batch_arrives_as_separate_datagrams() {
         let ours = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let egress = Egress::new(ours).unwrap();
         let theirs = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();

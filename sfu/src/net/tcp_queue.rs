@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_stand_behind_their_lengths() {
+    fn frames_are_length_prefixed() {
         let mut queue = SendQueue::new(100);
         assert!(queue.push(b"ab") && queue.push(b"") && queue.push(b"c"));
         let mut taken = Vec::new();
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn what_finds_no_room_is_lost_in_one_piece() {
+    fn overflow_drops_all_media_until_the_queue_drains() {
         let mut queue = SendQueue::new(100);
         let table = [
             (MEDIA, 48, true),
@@ -99,15 +99,18 @@ mod tests {
             assert_eq!(queue.push(&datagram(first, length)), expect, "{index}");
         }
         queue.take(&mut Vec::new());
-        assert!(queue.push(&datagram(MEDIA, 60)), "the backlog is gone");
+        assert!(queue.push(&datagram(MEDIA, 60)), "the queue has drained");
         assert!(!queue.push(&datagram(MEDIA, 60)));
-        assert!(!queue.push(&datagram(MEDIA, 12)), "it would fit, but it follows a hole");
+        assert!(
+            !queue.push(&datagram(MEDIA, 12)),
+            "it would fit, but an earlier packet was dropped"
+        );
         queue.take(&mut Vec::new());
         assert!(queue.push(&datagram(MEDIA, 12)));
     }
 
     #[test]
-    fn media_is_told_from_the_rest() {
+    fn media_is_distinguished_from_control_traffic() {
         let table: [(&[u8], bool); 7] = [
             (&[0x80, 96], true),
             (&[0x90, 0xe0], true),

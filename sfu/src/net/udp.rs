@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_is_read_and_what_leaves_wakes_nobody() {
+    fn sending_does_not_wake_the_reader() {
         let (ours, theirs) = (bound(), bound());
         let (here, there) = (ours.local_addr().unwrap(), theirs.local_addr().unwrap());
         ours.set_nonblocking(true).unwrap();

@@ -200,7 +200,7 @@ impl Publication {
             self.record(&media, &live);
             self.publish(&media, &live);
             if let Some(before) = before {
-                tracing::info!(auction = %self.hub.auction, "a second publisher takes over");
+                tracing::info!(auction = %self.hub.auction, "new publisher replaces the previous one");
                 before.stop.cancel();
             }
             media

@@ -77,14 +77,14 @@ mod tests {
                 return (port, first, second);
             }
         }
-        panic!("no two ports in a row");
+        panic!("found no two consecutive free ports");
     }
 
     #[test]
-    fn each_publisher_gets_a_free_port_of_the_row() {
+    fn each_publisher_gets_a_free_port_in_the_range() {
         let (port, first, second) = pair();
         let (port_pool, options) = (PortPool::default(), options(port, 2));
-        assert_eq!(port_pool.next(&options), None, "both are taken");
+        assert_eq!(port_pool.next(&options), None, "both ports are in use");
         drop(second);
         for _ in 0..2 {
             let given = port_pool.next(&options).unwrap();
@@ -92,11 +92,11 @@ mod tests {
         }
         drop(first);
         let both = [port_pool.next(&options).unwrap(), port_pool.next(&options).unwrap()];
-        assert_ne!(both[0], both[1], "those who come together don't meet");
+        assert_ne!(both[0], both[1], "concurrent publishers get different ports");
     }
 
     #[test]
-    fn without_a_row_the_system_chooses_and_each_family_has_a_socket() {
+    fn without_a_range_each_family_binds_an_ephemeral_port() {
         let mut options = options(0, 2);
         options.ip_also = Some(Ipv6Addr::LOCALHOST.into());
         let given = PortPool::default().next(&options).unwrap();

@@ -37,21 +37,21 @@ impl Negotiation {
     pub(crate) async fn answer(&self, offer: &str) -> Result<String, MediaError> {
         let connection = &self.connection;
         let offer = RTCSessionDescription::offer(offer.to_string())
-            .map_err(|_| MediaError::BadSdp("the offer can't be read"))?;
+            .map_err(|_| MediaError::BadSdp("cannot parse the offer"))?;
         self.gathered.send_replace(false);
         let mut gathered = self.gathered.subscribe();
         connection.set_remote_description(offer).await.map_err(|error| {
-            tracing::debug!(%error, "a publisher's offer is refused");
-            MediaError::BadSdp("the offer can't be answered")
+            tracing::debug!(%error, "publisher offer rejected");
+            MediaError::BadSdp("cannot negotiate the offer")
         })?;
         let answer = connection.create_answer(None).await.map_err(unavailable)?;
         connection.set_local_description(answer).await.map_err(unavailable)?;
         tokio::time::timeout(GATHERING_MAX, gathered.wait_for(|done| *done))
             .await
-            .map_err(|_| MediaError::Unavailable("no candidates".into()))?
+            .map_err(|_| MediaError::Unavailable("ICE gathering timed out".into()))?
             .ok();
         let local = connection.local_description().await;
-        let local = local.ok_or_else(|| MediaError::Unavailable("no answer".into()))?;
+        let local = local.ok_or_else(|| MediaError::Unavailable("the peer connection produced no answer".into()))?;
         Ok(port_pool::announced(&local.sdp, self.announce))
     }
 }
@@ -98,7 +98,7 @@ impl Publisher {
                 ..RTCIceCandidateInit::default()
             };
             let added = self.negotiation.connection.add_ice_candidate(init).await;
-            added.map_err(|_| MediaError::BadSdp("a candidate"))?;
+            added.map_err(|_| MediaError::BadSdp("malformed candidate"))?;
         }
         Ok(())
     }

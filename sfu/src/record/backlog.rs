@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_finds_no_room_is_one_hole_in_its_place() {
+    async fn overflowing_segments_merge_into_one_placeholder() {
         let backlog = Backlog::new(2);
         let pushed: Vec<PushOutcome> = (1..=5).map(|n| backlog.push(segment(n, n == 1))).collect();
         assert_eq!(
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn holes_have_a_bound_too() {
+    fn placeholders_are_bounded() {
         let backlog = Backlog::new(1);
         let kept = (1..)
             .take_while(|n| backlog.push(segment(*n, true)) != PushOutcome::Ended)

@@ -21,7 +21,7 @@ const DELTA: u32 = 0x0101_0000;
 
 /// A value does not fit its MP4 box.
 #[derive(Debug, thiserror::Error)]
-#[error("a recording's box: {0}")]
+#[error("cannot encode an MP4 box: {0}")]
 pub struct BoxError(#[from] mp4_atom::Error);
 
 /// The format of a video track.

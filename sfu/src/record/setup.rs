@@ -68,7 +68,7 @@ pub(crate) fn start(options: &Recording, source: RecordingSource<'_>, clock: Med
     let auction = source.auction.to_owned();
     tasks.spawn(async move {
         if let Err(error) = recorder.run(queue, source.stop, &backlog).await {
-            tracing::error!(auction, %error, "a recording ends early");
+            tracing::error!(auction, %error, "recording stopped before the end of the stream");
         }
         backlog.end();
     });

@@ -91,13 +91,13 @@ fn record(codec: Codec, frames: Vec<Frame>, sets: &ParameterSets) -> Vec<Segment
 }
 
 #[test]
-fn the_clip_comes_out_as_it_went_in() {
+fn vp8_clip_round_trips() {
     let inputs = clip(90);
     let (frames, depacketizer) = assemble(Codec::Vp8, &vp8(90));
     assert_eq!(depacketizer.lost(), 0);
     assert_eq!(frames.len(), inputs.len());
     for (number, (frame, input)) in frames.iter().zip(&inputs).enumerate() {
-        assert_eq!(frame.data, input[..], "picture {number}");
+        assert_eq!(frame.data, input[..], "frame {number}");
         assert_eq!(frame.ticks - frames[0].ticks, u64::from(FRAME_TICKS) * number as u64);
     }
     assert!(frames[0].key);
@@ -105,7 +105,7 @@ fn the_clip_comes_out_as_it_went_in() {
 
 /// The parameter sets were produced by x264 for the expected sizes.
 #[test]
-fn a_picture_s_size_is_read_from_its_parameter_set() {
+fn frame_size_is_read_from_the_sps() {
     #[track_caller]
     fn check(sps: &str, expect: Option<(u16, u16)>) {
         let bytes: Vec<u8> = (0..sps.len())
@@ -137,7 +137,7 @@ fn samples(fragment: &[u8]) -> Vec<(u32, usize)> {
 }
 
 #[test]
-fn segments_are_whole_adjoining_and_named_in_the_manifest() {
+fn segments_are_contiguous_and_listed_in_the_manifest() {
     let (mut frames, _) = assemble(Codec::Vp8, &vp8(1));
     let key = frames.remove(0);
     // Every 20th frame is a keyframe, so segments end at frames 40, 80 and 120.
@@ -201,14 +201,14 @@ fn record_layer_switch(codec: Codec, sets: [&ParameterSets; 2], key: [Vec<u8>; 2
 #[track_caller]
 fn check_layer_switch(segments: &[Segment], inits: usize) {
     let inputs: Vec<_> = segments.iter().map(|segment| samples(&segment.bytes)[0].1).collect();
-    assert_eq!(inputs, [30, 30], "each moment is there once");
+    assert_eq!(inputs, [30, 30], "overlapping frames are dropped");
     assert_eq!(segments[0].start_us + segments[0].duration_us, segments[1].start_us);
     assert!(segments.iter().all(|segment| !segment.lossy));
     assert_eq!(segments.iter().filter(|segment| segment.init.is_some()).count(), inits);
 }
 
 #[test]
-fn another_size_of_the_picture_goes_on_where_the_old_one_ends() {
+fn layer_switch_continues_without_gap_or_overlap() {
     let key = clip(1)[0].to_vec();
     let mut larger = key.clone();
     larger[6] ^= 0x10;
@@ -229,7 +229,7 @@ fn another_size_of_the_picture_goes_on_where_the_old_one_ends() {
 }
 
 #[test]
-fn too_many_bytes_are_left_out_until_a_keyframe_and_told() {
+fn oversized_segment_drops_frames_until_a_keyframe_and_is_lossy() {
     let mut segmenter = Segmenter::new(
         Some(Codec::Vp8),
         Limits {
@@ -260,7 +260,7 @@ fn too_many_bytes_are_left_out_until_a_keyframe_and_told() {
 proptest! {
     /// Under any loss and reordering, every output frame is an input frame, and the first is a keyframe.
     #[test]
-    fn damage_never_comes_out(lost in proptest::collection::vec(any::<bool>(), 400), swaps in proptest::collection::vec((0usize..400, 1usize..12), 0..40)) {
+    fn loss_never_yields_corrupt_frames(lost in proptest::collection::vec(any::<bool>(), 400), swaps in proptest::collection::vec((0usize..400, 1usize..12), 0..40)) {
         let inputs = clip(60);
         let mut received: Vec<Packet> = vp8(60).into_iter().zip(lost.into_iter().cycle()).enumerate()
             .filter(|(n, (_, lost))| !lost || n % 3 != 0).map(|(_, (packet, _))| packet).collect();
@@ -294,7 +294,7 @@ proptest! {
     }
 
     #[test]
-    fn any_payload_is_taken(payloads in proptest::collection::vec((proptest::collection::vec(any::<u8>(), 0..40), any::<bool>()), 0..30)) {
+    fn arbitrary_payloads_do_not_panic(payloads in proptest::collection::vec((proptest::collection::vec(any::<u8>(), 0..40), any::<bool>()), 0..30)) {
         for codec in [Codec::Vp8, Codec::H264, Codec::Vp9, Codec::Opus] {
             let packets: Vec<Packet> = payloads.iter().enumerate().map(|(n, (payload, marker))| Packet {
                 sequence: n as u64, timestamp: 7, marker: *marker, payload: payload.clone().into(),
@@ -358,7 +358,7 @@ fn decoded(name: &str, segments: Vec<Segment>, expect: &str) {
 
 #[cfg(feature = "ffmpeg")]
 #[test]
-fn another_reader_plays_vp8() {
+fn ffmpeg_decodes_vp8() {
     let (frames, depacketizer) = assemble(Codec::Vp8, &vp8(90));
     let file = include_bytes!("../../../router/client/assets/clip.ivf");
     let size = |at: usize| u16::from_le_bytes([file[at], file[at + 1]]);
@@ -368,7 +368,7 @@ fn another_reader_plays_vp8() {
 
 #[cfg(feature = "ffmpeg")]
 #[test]
-fn another_reader_plays_h264() {
+fn ffmpeg_decodes_h264() {
     for (profile, size) in [("baseline", "320x180"), ("high", "642x362")] {
         let source = format!("testsrc=size={size}:rate=30");
         let done = Command::new("ffmpeg")

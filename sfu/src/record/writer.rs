@@ -105,7 +105,7 @@ impl Writer {
                 // A failure is harmless, as the next manifest supersedes this one.
                 let _ = self.put(MANIFEST, bytes.into()).await;
             }
-            Err(error) => tracing::error!(%error, "a recording's manifest can't be written"),
+            Err(error) => tracing::error!(%error, "cannot serialize a recording's manifest"),
         }
     }
 
@@ -117,11 +117,11 @@ impl Writer {
             let reason = match tokio::time::timeout(PUT_TIMEOUT, self.shelf.put(&path, bytes.clone())).await {
                 Ok(Ok(())) => return true,
                 Ok(Err(error)) => error.to_string(),
-                Err(_) => format!("no answer within {} s", PUT_TIMEOUT.as_secs()),
+                Err(_) => format!("timed out after {} s", PUT_TIMEOUT.as_secs()),
             };
-            tracing::debug!(path, attempt, reason, "the store didn't take a recording's file");
+            tracing::debug!(path, attempt, reason, "storing a recording file failed");
             if attempt == ATTEMPTS {
-                tracing::warn!(path, reason, "a recording's file is given up");
+                tracing::warn!(path, reason, "cannot store a recording file; giving up");
             } else {
                 tokio::time::sleep(delay).await;
                 delay *= 2;
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_a_store_refuses_is_tried_again_and_then_told() {
+    async fn failed_writes_are_retried_then_marked_missing() {
         check(&[], &[], &[]).await;
         check(&[], &[2], &[2]).await;
         check(&[("000002", ATTEMPTS - 1)], &[], &[]).await;

@@ -314,18 +314,18 @@ mod tests {
     }
 
     #[test]
-    fn what_one_end_seals_the_other_opens_once() {
+    fn datagram_decrypts_once_and_only_at_the_peer() {
         let (mut parent, mut child) = pair();
         let frame = Frame::Ping { stamp: 5 };
         let mut sealed = parent.seal(&frame).unwrap();
         let mut first = sealed.clone();
         assert_eq!(Frame::decode(child.open(&mut first).unwrap()), Some(frame));
         assert!(child.open(&mut sealed.clone()).is_none(), "a replay");
-        assert!(parent.open(&mut sealed).is_none(), "one's own, reflected");
+        assert!(parent.open(&mut sealed).is_none(), "a reflected datagram");
     }
 
     #[test]
-    fn a_changed_datagram_is_dropped() {
+    fn tampered_datagram_is_dropped() {
         let (mut parent, mut child) = pair();
         let sealed = parent.seal(&Frame::Ping { stamp: 5 }).unwrap();
         for at in 8..sealed.len() {
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn counters_may_come_out_of_order_within_the_window_and_never_twice() {
+    fn replay_window_allows_reordering_but_not_duplicates() {
         let mut replay = ReplayWindow::default();
         for (counter, fresh) in [
             (1, true),
@@ -359,13 +359,16 @@ mod tests {
     }
 
     #[test]
-    fn a_parent_is_silent_only_where_media_is_due() {
+    fn parent_counts_as_silent_only_while_the_trunk_is_active() {
         let (mut parent, mut child) = pair();
         let advance = |child: &mut Association, at| {
             child.advance(10);
             child.is_silent(at, 60)
         };
-        assert!(!(0..20).any(|n| advance(&mut child, n * 10)), "nothing ever came");
+        assert!(
+            !(0..20).any(|n| advance(&mut child, n * 10)),
+            "no media was ever received"
+        );
         child.on_media_received(200);
         let mut sealed = parent.seal(&Frame::Here).unwrap();
         child.open(&mut sealed).unwrap();
@@ -377,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn a_parent_says_that_it_lives_where_it_has_nothing_else_to_say() {
+    fn idle_parent_sends_keepalives_while_the_trunk_is_active() {
         let (mut parent, _) = pair();
         assert!(!parent.needs_keepalive(1_000), "no media yet");
         let media = Frame::Media {

@@ -158,7 +158,7 @@ impl IncomingStream {
             self.set_parent(None);
             return None;
         };
-        tracing::info!(parent = parent, standby, "a parent fell silent, its spare is asked");
+        tracing::info!(parent, standby, "parent relay is silent; failing over to the standby");
         metrics::parent_failover();
         *next_id = next_id.wrapping_add(1);
         Some(self.request(stream, standby, *next_id, now))
@@ -391,11 +391,11 @@ mod tests {
     }
 
     #[test]
-    fn the_spare_is_asked_for_what_comes_next_once_the_parent_is_silent() {
+    fn failover_resumes_at_the_next_sequence_number() {
         let mut relay = Relay::new();
         assert_eq!(relay.tick(10, &[]), []);
         assert_eq!(relay.tick(70, &[7]), [(8, want_frame(2, &[(0, 101)]))]);
-        assert_eq!(relay.parent(), Some(7), "until something comes");
+        assert_eq!(relay.parent(), Some(7), "until the standby's first packet");
         assert_eq!(relay.tick(75, &[7]), []);
         relay.on_media(8, 101, 80);
         assert_eq!((relay.parent(), relay.tick(85, &[7])), (Some(8), vec![]));
@@ -403,18 +403,18 @@ mod tests {
         assert_eq!(
             relay.parent(),
             Some(8),
-            "a former parent that comes back is heard, and not followed"
+            "a former parent's packets do not make it the parent again"
         );
     }
 
     #[test]
-    fn what_the_dead_parent_owed_is_asked_of_the_spare() {
+    fn missing_packets_are_nacked_at_the_standby_after_failover() {
         let mut relay = Relay::new();
         relay.on_media(7, 102, 2);
         for now in (10..100).step_by(10) {
             relay.tick(now, &[]);
         }
-        assert_eq!(relay.tick(100, &[]), [], "asked for often enough");
+        assert_eq!(relay.tick(100, &[]), [], "the NACK retries are exhausted");
         let nack = Frame::Nack {
             stream: 1,
             track: 0,
@@ -424,32 +424,32 @@ mod tests {
     }
 
     #[test]
-    fn a_spare_that_never_answers_is_given_up_and_the_puller_told() {
+    fn unresponsive_standby_is_abandoned_and_the_parent_cleared() {
         let mut relay = Relay::new();
         let requested_at: Vec<u64> = (70..400).filter(|now| !relay.tick(*now, &[7]).is_empty()).collect();
         assert_eq!(requested_at, [70, 90, 110, 130, 150, 170, 190, 210, 230]);
         assert_eq!(relay.parent(), None);
         relay.on_media(7, 101, 400);
-        assert_eq!(relay.parent(), Some(7), "it was only slow");
+        assert_eq!(relay.parent(), Some(7), "the parent was only slow");
     }
 
     #[test]
-    fn a_better_parent_is_followed_from_its_first_packet_on() {
+    fn new_parent_takes_over_with_its_first_packet() {
         let mut relay = Relay::new();
         assert_eq!(relay.request_stream(9, 10), Some((9, want_frame(2, &[(0, 101)]))));
-        assert_eq!(relay.request_stream(9, 11), None, "asked already");
+        assert_eq!(relay.request_stream(9, 11), None, "already requested");
         relay.on_media(7, 101, 12);
         assert_eq!(relay.parent(), Some(7));
         relay.on_media(9, 102, 13);
         assert_eq!(relay.parent(), Some(9));
         assert!(
             relay.request_stream(9, 14).is_some(),
-            "it says that it isn't feeding us"
+            "the parent reports that it is not sending"
         );
     }
 
     #[test]
-    fn a_lost_first_packet_is_asked_for_where_the_beginning_was_told() {
+    fn lost_first_packet_is_nacked_after_a_start_announcement() {
         let (hub, live, track, _counts) = hub();
         let mut receiver = RelayReceiver::new(0);
         receiver.request_stream((&hub, &live), 7, (false, false), 0);

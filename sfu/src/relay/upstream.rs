@@ -200,7 +200,7 @@ impl Upstream {
             self.backoff.failed(before, self.context.relay.clock.ms());
         }
         if parent.is_some() {
-            tracing::info!(auction = %self.hub.auction, before, parent = parent, planned, "a relay has another parent");
+            tracing::info!(auction = %self.hub.auction, before, parent, planned, "parent relay changed");
             let release = self.release(before);
             if planned {
                 release.await;
@@ -300,7 +300,7 @@ impl Upstream {
         };
         let reply = self.context.control.subscribe(peer, request).await;
         let reply = reply.inspect_err(|error| {
-            tracing::debug!(auction = %self.hub.auction, peer = peer.node, %error, "a parent doesn't serve us");
+            tracing::debug!(auction = %self.hub.auction, peer = peer.node, %error, "subscribing to a parent relay failed");
         });
         let reply = reply.ok()?;
         let remote = reply.trunk.parse().unwrap_or(peer.trunk);
@@ -346,7 +346,7 @@ impl Upstream {
         let timeout = self.context.options.lease.as_millis() as u64 / 4;
         let is_starved = now >= since + timeout;
         if is_starved {
-            tracing::warn!(auction = %self.hub.auction, peer = peer.node, "a parent answers, and none of its packets come");
+            tracing::warn!(auction = %self.hub.auction, peer = peer.node, "parent relay responds over gRPC but no media arrives; check that its trunk UDP port is reachable");
         }
         is_starved
     }
@@ -366,7 +366,7 @@ impl Upstream {
             return true;
         };
         if self.hub.fence.lock().has_ended(&stream.id) {
-            tracing::info!(auction = %self.hub.auction, peer = peer.node, stream = stream.id, "a parent has a stream that is over");
+            tracing::info!(auction = %self.hub.auction, peer = peer.node, stream = stream.id, "parent relay offers a stream that has ended");
             return false;
         }
         let same = existing.filter(|live| live.id == stream.id && live.number == stream.number);
@@ -458,7 +458,7 @@ mod tests {
     use forward::tracks::Tracks;
 
     #[test]
-    fn a_stream_is_fetched_only_while_wanted_and_not_taken_in_here() {
+    fn stream_is_relayed_only_while_wanted_and_not_local() {
         let status = |origin, local, wanted| HubStatus {
             live: None,
             origin,
@@ -479,7 +479,7 @@ mod tests {
     }
 
     #[test]
-    fn only_nodes_of_the_map_are_asked_and_relays_that_are_up() {
+    fn candidates_are_live_relays_and_the_origin() {
         let peer = |node, region: &str, is_up| Peer {
             node,
             region: region.into(),
@@ -491,7 +491,7 @@ mod tests {
         let ask = |me, origin, is_up| candidates("lamp", me, "west", origin, &peers(is_up));
         // Node 3 ranks before node 2 for this auction.
         assert_eq!(ask(2, 1, true), [3, 1]);
-        assert_eq!(ask(2, 1, false), [1], "the origin is asked, come what may");
+        assert_eq!(ask(2, 1, false), [1], "the origin is a candidate even when down");
         assert!(ask(2, 9, true).is_empty());
         // This node is not in its own peer list yet.
         assert_eq!(candidates("lamp", 2, "west", 1, &peers(true)[..1]), [1]);

@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn candidates_come_in_the_order_of_their_priority() {
+    fn candidates_are_ordered_by_priority() {
         let all = candidates(
             &["192.0.2.1:5000", "[2001:db8::1]:5000"],
             &["192.0.2.1:443", "[2001:db8::1]:443"],
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn another_implementation_reads_them() {
+    fn rtc_crate_parses_the_candidates() {
         let all = candidates(&["192.0.2.1:5000"], &["[2001:db8::1]:443"]);
         for (line, tcp) in all.lines().lines().zip([false, true]) {
             let text = line.strip_prefix("a=candidate:").unwrap();

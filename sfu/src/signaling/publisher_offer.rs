@@ -71,7 +71,7 @@ fn check(section: &Section) -> Result<(), MediaError> {
         "UDP/TLS/RTP/SAVPF" | "UDP/TLS/RTP/SAVP" | "RTP/SAVPF"
     ) {
         return Err(MediaError::BadSdp(
-            "a section that isn't RTP over DTLS (UDP/TLS/RTP/SAVPF)",
+            "media sections must use RTP over DTLS (UDP/TLS/RTP/SAVPF)",
         ));
     }
     match (section.formats.is_empty(), section.kind) {
@@ -146,7 +146,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn encoders_of_every_shape_are_taken() {
+    fn common_encoder_offers_are_accepted() {
         let opus = (111, Codec::Opus);
         assert_accepted("OBS", &obs(OBS_H264), &[opus, (96, Codec::H264)]);
         let high = OBS_H264.replace("42e01f", "640c2a");
@@ -159,7 +159,7 @@ pub(crate) mod tests {
         let (head, video) = alone.split_once("m=audio").unwrap();
         let video = video.split_once("m=video").unwrap().1;
         let alone = head.replace("BUNDLE 0 1", "BUNDLE 1") + "m=video" + video;
-        assert_accepted("pictures without sound", &alone, &[(96, Codec::H264)]);
+        assert_accepted("video only", &alone, &[(96, Codec::H264)]);
     }
 
     #[track_caller]
@@ -172,7 +172,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_cannot_be_carried_is_told() {
+    fn unsupported_offers_are_rejected_with_a_reason() {
         let good = obs(OBS_H264);
         let table = [
             (
@@ -213,14 +213,14 @@ pub(crate) mod tests {
         let (all, rest) = answer.split_once("m=audio ").unwrap();
         let (audio, video) = rest.split_once("m=video ").unwrap();
         assert_lines("both", all, &["a=group:BUNDLE 0 1"]);
-        assert_lines("sound", audio, &["a=mid:0", "a=recvonly", "a=rtpmap:111 opus/48000/2"]);
-        assert_lines("picture", video, &["a=mid:1", "a=recvonly", "a=rtpmap:96 H264/90000"]);
+        assert_lines("audio", audio, &["a=mid:0", "a=recvonly", "a=rtpmap:111 opus/48000/2"]);
+        assert_lines("video", video, &["a=mid:1", "a=recvonly", "a=rtpmap:96 H264/90000"]);
         let parameters = video.lines().find(|line| line.starts_with("a=fmtp:96 ")).unwrap();
         assert!(parameters.contains("packetization-mode=1"), "{parameters}");
         // OBS does not trickle, so the answer needs candidates. It must also pick a DTLS role: `actpass` is only valid
         // in offers.
         let ice = ["a=ice-ufrag:", "a=ice-pwd:", "a=fingerprint:sha-256 ", "a=candidate:"];
-        assert_lines("the way", &answer, &ice);
+        assert_lines("ICE and DTLS", &answer, &ice);
         let mut setups = answer.lines().filter_map(|line| line.strip_prefix("a=setup:"));
         assert!(setups.clone().count() > 0 && setups.all(|setup| ["active", "passive"].contains(&setup)));
         media.shutdown().await;

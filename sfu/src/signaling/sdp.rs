@@ -110,7 +110,7 @@ struct OfferParser {
 
 impl OfferParser {
     fn media(&mut self, value: &str) -> Result<(), MediaError> {
-        let bad = MediaError::BadSdp("a media line");
+        let bad = MediaError::BadSdp("malformed m= line");
         let mut words = value.split_ascii_whitespace();
         let (Some(name), Some(port), Some(protocol)) = (words.next(), words.next(), words.next()) else {
             return Err(bad);
@@ -157,7 +157,7 @@ impl OfferParser {
                     "actpass" => Some(Setup::ActPass),
                     "active" => Some(Setup::Active),
                     "passive" => Some(Setup::Passive),
-                    _ => return Err(MediaError::BadSdp("a=setup")),
+                    _ => return Err(MediaError::BadSdp("unsupported a=setup value")),
                 }
             }
             "group" if value.starts_with("BUNDLE") => self.bundled = true,
@@ -175,7 +175,7 @@ impl Section {
     fn attribute(&mut self, name: &str, value: &str) -> Result<(), MediaError> {
         match name {
             "mid" if is_token(value, 1..=64) => self.mid = value.into(),
-            "mid" => return Err(MediaError::BadSdp("a=mid")),
+            "mid" => return Err(MediaError::BadSdp("malformed a=mid")),
             "sendonly" => self.receives = false,
             "recvonly" => self.sends = false,
             "inactive" => (self.receives, self.sends) = (false, false),
@@ -244,13 +244,13 @@ impl Offer {
             return Err(MediaError::TooLarge(max));
         }
         if !text.starts_with("v=0") {
-            return Err(MediaError::BadSdp("it doesn't start with v=0"));
+            return Err(MediaError::BadSdp("the first line must be v=0"));
         }
         let mut parser = OfferParser::default();
         for line in text.lines() {
             let line = line.trim_end();
             if line.bytes().any(|b| b.is_ascii_control()) {
-                return Err(MediaError::BadSdp("a control character"));
+                return Err(MediaError::BadSdp("control character in a line"));
             }
             match line.split_once('=') {
                 Some(("m", value)) => parser.media(value)?,
@@ -260,7 +260,7 @@ impl Offer {
                 }
                 Some((key, _)) if key.len() == 1 => {}
                 None if line.is_empty() => {}
-                _ => return Err(MediaError::BadSdp("a line that is no key=value")),
+                _ => return Err(MediaError::BadSdp("a line is not of the form key=value")),
             }
         }
         parser.finish()
@@ -273,18 +273,24 @@ impl OfferParser {
             return Err(MediaError::BadSdp("no audio or video section"));
         }
         if self.sections.iter().any(|s| s.mid.is_empty()) {
-            return Err(MediaError::BadSdp("a section without a=mid"));
+            return Err(MediaError::BadSdp("a media section has no a=mid"));
         }
         if self.sections.len() > 1 && !self.bundled {
-            return Err(MediaError::BadSdp("the sections aren't bundled"));
+            return Err(MediaError::BadSdp("media sections must be bundled (a=group:BUNDLE)"));
         }
         if self.sections.iter().all(|s| s.formats.is_empty()) {
-            return Err(MediaError::NoCodec("VP8, H264, VP9, AV1 and opus are spoken"));
+            return Err(MediaError::NoCodec(
+                "the supported codecs are VP8, H264, VP9, AV1 and opus",
+            ));
         }
         self.sections.iter_mut().for_each(Section::link_rtx);
         Ok(Offer {
-            ufrag: self.ufrag.ok_or(MediaError::BadSdp("no a=ice-ufrag"))?,
-            password: self.password.ok_or(MediaError::BadSdp("no a=ice-pwd"))?,
+            ufrag: self
+                .ufrag
+                .ok_or(MediaError::BadSdp("missing or malformed a=ice-ufrag"))?,
+            password: self
+                .password
+                .ok_or(MediaError::BadSdp("missing or malformed a=ice-pwd"))?,
             fingerprint: self.fingerprint.ok_or(MediaError::BadSdp("no SHA-256 fingerprint"))?,
             setup: self.setup.unwrap_or(Setup::ActPass),
             sections: self.sections,
@@ -299,7 +305,7 @@ mod tests {
     use crate::testing::fixtures::offer;
 
     #[test]
-    fn an_offer_is_read() {
+    fn parses_a_browser_offer() {
         let offer = Offer::parse(&offer(), 65_536).unwrap();
         assert_eq!(
             (offer.ufrag.as_str(), offer.setup, offer.fingerprint),
@@ -382,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn every_cut_of_an_offer_is_read_or_refused() {
+    fn truncated_offers_do_not_panic() {
         let good = offer();
         for end in 0..good.len() {
             let _ = Offer::parse(&good[..end], 65_536);

@@ -225,7 +225,9 @@ pub(crate) fn answer(
         }));
     }
     if accepted.iter().all(Option::is_none) {
-        return Err(MediaError::NoCodec("nothing that the viewer receives can be sent"));
+        return Err(MediaError::NoCodec(
+            "the offer has no receiving audio or video section with a supported codec",
+        ));
     }
     if let Some((codec, fmtp)) = &ours.required_codec
         && accepted.iter().flatten().any(|media| media.video)
@@ -234,7 +236,9 @@ pub(crate) fn answer(
             .flatten()
             .any(|media| media.payload_types(*codec, fmtp).is_some())
     {
-        return Err(MediaError::NoCodec("the viewer can't decode this stream"));
+        return Err(MediaError::NoCodec(
+            "the offer does not include this stream's video codec",
+        ));
     }
     let setup = if client { "active" } else { "passive" };
     let mids: Vec<&str> = offer
@@ -311,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn payload_types_are_the_legs_own() {
+    fn payload_types_come_from_the_viewers_offer() {
         let offer = Offer::parse(&offer(), 65_536).unwrap();
         let (_, accepted) = answer(&offer, &ours(None), true).unwrap();
         let table = [
@@ -330,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_could_see_is_refused() {
+    fn offers_that_cannot_receive_the_stream_are_rejected() {
         let sends = offer().replace("recvonly", "sendonly");
         let vp8_only = offer().replace("H264", "X264");
         for (text, required_codec) in [(sends, None), (vp8_only, Some((Codec::H264, String::new())))] {
@@ -343,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_data_channel_is_refused_in_its_place() {
+    fn data_channel_section_is_rejected_with_port_zero() {
         let text = offer() + "m=application 9 UDP/DTLS/SCTP webrtc-datachannel\r\na=mid:2\r\n";
         let (sdp, accepted) = answer(&Offer::parse(&text, 65_536).unwrap(), &ours(None), false).unwrap();
         assert_eq!(accepted.len(), 2);

@@ -21,7 +21,9 @@ impl Fragment {
             (None, None) => Ok(None),
             (Some(ufrag), _) if ufrag == known => Ok(None),
             (Some(ufrag), Some(password)) => Ok(Some((ufrag, password))),
-            _ => Err(MediaError::BadSdp("a=ice-ufrag and a=ice-pwd go together")),
+            _ => Err(MediaError::BadSdp(
+                "an ICE restart needs both a=ice-ufrag and a=ice-pwd",
+            )),
         }
     }
 
@@ -37,7 +39,7 @@ impl Fragment {
                 Some(("a", attribute)) => match attribute.split_once(':') {
                     Some(("ice-ufrag", value)) if is_token(value, 4..=256) => fragment.ufrag = Some(value.into()),
                     Some(("ice-pwd", value)) if is_token(value, 22..=256) => fragment.password = Some(value.into()),
-                    Some(("ice-ufrag" | "ice-pwd", _)) => return Err(MediaError::BadSdp("ICE credentials")),
+                    Some(("ice-ufrag" | "ice-pwd", _)) => return Err(MediaError::BadSdp("malformed ICE credentials")),
                     Some(("mid", value)) => mid = Some(value.to_string()),
                     Some(("candidate", _)) if fragment.candidates.len() < 64 => {
                         fragment.candidates.push((mid.clone(), attribute.into()));
@@ -46,7 +48,7 @@ impl Fragment {
                     _ => {}
                 },
                 Some((key, _)) if key.len() == 1 => {}
-                _ => return Err(MediaError::BadSdp("a line that is no key=value")),
+                _ => return Err(MediaError::BadSdp("a line is not of the form key=value")),
             }
         }
         Ok(fragment)
@@ -138,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fragment_has_what_the_answer_says_of_ice() {
+    fn fragment_carries_the_answers_credentials_and_candidates() {
         let host = |port| format!("a=candidate:1 1 udp 1 127.0.0.1 {port} typ host\r\n");
         let credentials = "a=ice-ufrag:ours\r\na=ice-pwd:9876543210987654321098\r\n";
         let section = |mid| format!("m=video 9 UDP/TLS/RTP/SAVPF 96\r\na=mid:{mid}\r\n");

@@ -246,7 +246,7 @@ mod tests {
     };
 
     #[test]
-    fn an_offer_names_the_extensions_id() {
+    fn extension_id_is_read_from_the_offer() {
         let extmap =
             |id: &str| format!("v=0\r\nm=video 9 X 96\r\na=extmap:1 urn:x\r\na=extmap:{id} {ABS_CAPTURE_TIME_URI}\r\n");
         for (offer, expect) in [
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn legs_add_up_from_node_to_node_and_are_told_four_times_a_second() {
+    fn delays_accumulate_per_node_and_updates_are_rate_limited() {
         let origin = CaptureTiming::default();
         assert_eq!((origin.due_update(0), origin.delays_us()), (None, vec![]));
         origin.set(MAPPING, &[]);
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_parents_line_is_moved_into_our_clock() {
+    fn parent_mapping_is_converted_to_the_local_clock() {
         let clocks = ParentClocks::default();
         assert_eq!(clocks.to_local(7, MAPPING), None);
         clocks.add_sample(7, (100, 5_000 + 110, 120));
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_viewer_is_told_in_its_own_rtp_times() {
+    fn capture_info_uses_the_viewers_rtp_timestamps() {
         let clock = MediaClock(Instant::now());
         let track = Arc::new(Track::new(0, Codec::Vp8, String::new(), 64, 0));
         let timeline = ViewerTimeline::default();
@@ -305,6 +305,6 @@ mod tests {
             "{before} {info:?} {after}"
         );
         drop(track);
-        assert_eq!(timeline.captured(clock), None, "a stream that is over");
+        assert_eq!(timeline.captured(clock), None, "the track has ended");
     }
 }

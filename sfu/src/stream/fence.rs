@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_named_and_replaced_is_over() {
+    fn only_reported_and_replaced_streams_are_fenced() {
         let mut fence = StreamFence::default();
         let ended = |fence: &StreamFence| ["s1", "s2", "s3"].map(|s| fence.has_ended(s));
         assert_eq!(ended(&fence), [false; 3]);
@@ -65,11 +65,11 @@ mod tests {
         fence.end_current();
         assert_eq!(ended(&fence), [true, true, false]);
         fence.set_current("s1");
-        assert_eq!(ended(&fence), [false, true, false], "the auction's last word counts");
+        assert_eq!(ended(&fence), [false, true, false], "the latest report wins");
     }
 
     #[test]
-    fn few_names_are_remembered() {
+    fn ended_streams_are_bounded() {
         let mut fence = StreamFence::default();
         for n in 0..100 {
             fence.set_current(&n.to_string());

@@ -7,7 +7,7 @@ use crate::testing::fixtures::{CountedSource, Counts, hub, packet};
 use std::ops::RangeInclusive;
 
 #[test]
-fn a_crowds_keyframe_asks_are_one_ask() {
+fn concurrent_keyframe_requests_are_coalesced() {
     let (hub, live, track, counts) = hub();
     for _ in 0..1_000 {
         hub.request_keyframe(&live, &track);
@@ -18,7 +18,7 @@ fn a_crowds_keyframe_asks_are_one_ask() {
     assert_eq!(
         counts.keyframe_requests.load(Ordering::Relaxed),
         1,
-        "within the gap, and served"
+        "the keyframe satisfied the requests"
     );
 }
 
@@ -57,25 +57,25 @@ fn check_joins(name: &str, replay_age: u64, late: u64, expect: RangeInclusive<u6
         due.extend((requested..keyframe_requests).map(|_| now + late));
         requested = keyframe_requests;
     }
-    assert!(expect.contains(&requested), "{name}: {requested} asks");
+    assert!(expect.contains(&requested), "{name}: {requested} requests");
 }
 
 #[test]
-fn ten_thousand_joins_in_a_minute_are_at_most_one_ask_a_second() {
+fn ten_thousand_joins_cause_at_most_one_keyframe_request_a_second() {
     // A minute holds 60 intervals, so at most 61 requests.
-    check_joins("each keyframe serves for two seconds", 2_000, 300, 20..=30);
-    check_joins("none serves who comes later", 0, 300, 55..=61);
-    check_joins("the next ask is due before the keyframe comes", 0, 1_500, 55..=61);
-    check_joins("none ever comes", 2_000, 100_000, 55..=61);
+    check_joins("each keyframe is replayed for two seconds", 2_000, 300, 20..=30);
+    check_joins("keyframes are never replayed", 0, 300, 55..=61);
+    check_joins("keyframes arrive after the next request is due", 0, 1_500, 55..=61);
+    check_joins("no keyframe arrives", 2_000, 100_000, 55..=61);
 }
 
 #[test]
-fn a_group_that_is_on_its_way_serves_who_asks_for_a_keyframe() {
+fn gop_in_flight_satisfies_keyframe_requests() {
     let (hub, live, track, counts) = hub();
     track.on_gop_requested();
     hub.request_keyframe(&live, &track);
     assert_eq!(counts.keyframe_requests.load(Ordering::Relaxed), 0);
-    assert_eq!(track.start_point(0, 2_000), None, "nor can a node below begin");
+    assert_eq!(track.start_point(0, 2_000), None, "a child relay cannot start yet");
     track.on_gop_announced(Some((2, 0)));
     hub.push(&live, &track, 1, packet(1, true));
     hub.push(&live, &track, 2, packet(2, false));
@@ -92,14 +92,18 @@ fn a_group_that_is_on_its_way_serves_who_asks_for_a_keyframe() {
 }
 
 #[test]
-fn one_copy_per_node_below_and_none_of_what_came_twice() {
+fn each_child_gets_one_copy_and_duplicates_are_dropped() {
     let (hub, live, track, counts) = hub();
     hub.push(&live, &track, 1, packet(1, true));
     for node in [7, 8] {
         hub.demand(|demand| demand.lease(node, 1_000, 1));
     }
     hub.push(&live, &track, 2, packet(2, false));
-    assert_eq!(counts.copies.load(Ordering::Relaxed), 0, "a lease alone brings nothing");
+    assert_eq!(
+        counts.copies.load(Ordering::Relaxed),
+        0,
+        "a lease alone does not start forwarding"
+    );
     for node in [7, 8] {
         hub.demand(|demand| demand.feed(node));
     }
@@ -116,11 +120,15 @@ fn one_copy_per_node_below_and_none_of_what_came_twice() {
     hub.set_live(None);
     hub.set_live(Some(live.clone()));
     hub.push(&live, &track, 6, packet(6, false));
-    assert_eq!(counts.copies.load(Ordering::Relaxed), 5, "a stream is asked for anew");
+    assert_eq!(
+        counts.copies.load(Ordering::Relaxed),
+        5,
+        "children must request a new stream again"
+    );
 }
 
 #[test]
-fn of_a_pictures_layers_the_lowest_is_needed_and_those_that_somebody_has() {
+fn lowest_and_watched_layers_are_wanted() {
     let (hub, live, _, _) = hub();
     for (number, name, rate, height) in [(1, "f", 1_500_000, 720), (2, "q", 150_000, 180), (3, "h", 500_000, 360)] {
         let track = Track::new(number, Codec::Vp8, String::new(), 64, 0).with_layer(name);
@@ -129,7 +137,7 @@ fn of_a_pictures_layers_the_lowest_is_needed_and_those_that_somebody_has() {
     }
     let needed = || hub.status.borrow().tracks.bits();
     hub.set_live(Some(live.clone()));
-    assert_eq!(needed(), 0b0101, "the sound, say, and the lowest");
+    assert_eq!(needed(), 0b0101, "the non-simulcast track and the lowest layer");
     let first = TrackGuard::new(&hub, &live.track(3).unwrap());
     let second = TrackGuard::new(&hub, &live.track(3).unwrap());
     drop(first);
@@ -143,7 +151,7 @@ fn of_a_pictures_layers_the_lowest_is_needed_and_those_that_somebody_has() {
 }
 
 #[test]
-fn nobody_starts_with_what_a_relay_has_left_of_a_layer() {
+fn relay_clears_a_layers_cache_when_it_resubscribes() {
     let (hub, origin, _, _) = hub();
     let relayed = Arc::new(LiveStream {
         id: "relayed".into(),
@@ -170,12 +178,12 @@ fn nobody_starts_with_what_a_relay_has_left_of_a_layer() {
         drop(second);
         let _again = TrackGuard::new(&hub, &track);
         let left = track.start_point(0, 2_000).map(|begins| begins.first);
-        assert_eq!(left, live.origin.then_some(7), "a seller's own node has all of it");
+        assert_eq!(left, live.origin.then_some(7), "only the origin keeps its cache");
     }
 }
 
 #[test]
-fn an_older_streams_end_changes_nothing() {
+fn ending_an_older_stream_keeps_the_current_one() {
     let (hub, _, _, _) = hub();
     assert!(!hub.clear_live("another"));
     assert!(hub.live.load().is_some());

@@ -117,12 +117,12 @@ impl DownTrack {
 
     /// The track to request a keyframe for: the target layer during a switch, otherwise the current one.
     pub(crate) fn keyframe_track(&self) -> Option<&Arc<Track>> {
-        self.target.as_ref().map(|next| &next.track.track).or(self.track())
+        self.target.as_ref().map(|target| &target.track.track).or(self.track())
     }
 
     /// Whether a switch to a lower layer is pending.
     pub(crate) fn is_switching_down(&self) -> bool {
-        self.target.as_ref().is_some_and(|next| !next.higher)
+        self.target.as_ref().is_some_and(|target| !target.higher)
     }
 
     pub(crate) fn is_forwarding(&self) -> bool {
@@ -214,7 +214,11 @@ impl DownTrack {
             return;
         }
         let now = clock.ms();
-        if self.target.as_ref().is_none_or(|next| !Arc::ptr_eq(&next.track, track)) {
+        if self
+            .target
+            .as_ref()
+            .is_none_or(|target| !Arc::ptr_eq(&target.track, track))
+        {
             // Take the guard before reading the ring: resubscribing on a relay clears the track's stale packets.
             let track = TrackGuard::new(hub, track);
             let from = track.read(|state| {
@@ -235,11 +239,11 @@ impl DownTrack {
     /// Switches to the target layer if its keyframe has arrived. Returns whether it did.
     fn switch(&mut self, now: Instant) -> bool {
         let late = self.sent_at.is_none_or(|at| now >= at + FRAME_END_TIMEOUT);
-        let (Some(next), Some(current), true) = (&self.target, &self.track, self.at_frame_end || late) else {
+        let (Some(target), Some(current), true) = (&self.target, &self.track, self.at_frame_end || late) else {
             return false;
         };
-        let begin = next.track.read(|state| {
-            let start = state.gop.start().filter(|start| *start >= next.from)?;
+        let begin = target.track.read(|state| {
+            let start = state.gop.start().filter(|start| *start >= target.from)?;
             let first = state.ring.get(start)?.clone();
             let newest = state.ring.newest()?;
             // Require the complete keyframe, or the video would freeze until the rest arrives.
@@ -260,7 +264,7 @@ impl DownTrack {
         let shift = current
             .capture
             .mapping()
-            .zip(next.track.capture.mapping())
+            .zip(target.track.capture.mapping())
             .map(|(old, new)| {
                 let same = old.rtp(new.at(timestamp));
                 self.offsets.timestamp(same).wrapping_sub(timestamp)
@@ -268,16 +272,16 @@ impl DownTrack {
         let kept = self.is_forwarding()
             && shift.is_some_and(|shift| self.offsets.switch(start, timestamp, shift, plan.clone()));
         if !kept {
-            let step = self.splice_step(next.track.codec.clock_rate(), now);
+            let step = self.splice_step(target.track.codec.clock_rate(), now);
             self.offsets.splice(start, timestamp, step, plan);
         }
-        self.pictures.splice(next.track.codec, payload(&first));
+        self.pictures.splice(target.track.codec, payload(&first));
         self.resend_limiter = Resends::default();
         self.missing.clear();
         self.position = Position::Forwarding(start);
-        self.track = self.target.take().map(|next| {
-            metrics::layer_changed(next.higher);
-            next.track
+        self.track = self.target.take().map(|target| {
+            metrics::layer_changed(target.higher);
+            target.track
         });
         true
     }

@@ -125,7 +125,7 @@ mod tests {
     use rtc::shared::marshal::Marshal;
 
     #[test]
-    fn another_implementations_asks_are_read() {
+    fn parses_nack_and_pli_from_the_rtc_crate() {
         let numbers = [5u16, 6, 21, 40, 65_535];
         let nacks = nack_pairs_from_sequence_numbers(&numbers);
         let nack = TransportLayerNack {
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn another_implementations_feedback_is_read() {
+    fn parses_twcc_from_the_rtc_crate() {
         // Three packets from 65,535. The first and the last arrived 1 ms and 2.5 ms after the reference time of 64 ms.
         let chunk = PacketStatusChunk::StatusVectorChunk(StatusVectorChunk {
             type_tcc: StatusChunkTypeTcc::StatusVectorChunk,
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn another_implementation_reads_our_report() {
+    fn rtc_crate_parses_the_sender_report() {
         let report = SenderInfo {
             ssrc: 9,
             ntp: 1 << 40,

@@ -25,7 +25,7 @@ const WARMUP_FRAMES: u64 = 60;
 
 /// Parameters of one benchmark run.
 #[derive(Clone, Copy, Debug)]
-pub struct Show {
+pub struct Workload {
     /// Sending threads.
     pub threads: usize,
     /// Viewers, spread evenly over the threads.
@@ -33,12 +33,12 @@ pub struct Show {
     /// Packets per frame.
     pub packets: u64,
     /// Frames to measure.
-    pub pictures: u64,
+    pub frames: u64,
 }
 
 /// The result of one benchmark run.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Sent {
+pub struct Measurement {
     /// Packets sent to all viewers.
     pub packets: u64,
     /// Sum over all frames of the time from cached to fully sent.
@@ -46,7 +46,7 @@ pub struct Sent {
 }
 
 /// Runs the benchmark. Fails if a socket or the certificate cannot be created.
-pub fn send(show: &Show) -> Result<Sent, MediaError> {
+pub fn send(workload: &Workload) -> Result<Measurement, MediaError> {
     let unavailable = |error: std::io::Error| MediaError::Unavailable(error.to_string());
     let (hub, live, track, _) = hub();
     let identity = Arc::new(DtlsIdentity::generate()?);
@@ -54,19 +54,19 @@ pub fn send(show: &Show) -> Result<Sent, MediaError> {
     ours.set_nonblocking(true).map_err(unavailable)?;
     let egress = Egress::new(ours).map_err(unavailable)?;
     let (mut sinks, mut workers) = (Vec::new(), Vec::new());
-    workers.resize_with(show.threads.max(1), Vec::new);
-    for number in 0..show.viewers {
+    workers.resize_with(workload.threads.max(1), Vec::new);
+    for number in 0..workload.viewers {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).map_err(unavailable)?;
         let to = socket.local_addr().map_err(unavailable)?;
-        workers[number % show.threads.max(1)].push(viewer(number as u64 + 1, &hub, &identity, to));
+        workers[number % workload.threads.max(1)].push(viewer(number as u64 + 1, &hub, &identity, to));
         sinks.push(socket);
     }
     let clock = MediaClock(Instant::now());
     let (begins, ends) = (Barrier::new(workers.len() + 1), Barrier::new(workers.len() + 1));
-    let pictures = WARMUP_FRAMES + show.pictures;
+    let total_frames = WARMUP_FRAMES + workload.frames;
     let worker = |mut viewers: Vec<Viewer>| {
         let (mut reads, mut send_batch, mut packets) = (ReadCache::default(), SendBatch::default(), 0);
-        for frame in 0..pictures {
+        for frame in 0..total_frames {
             begins.wait();
             for viewer in &mut viewers {
                 let outcome = viewer.send_pending(clock, &mut reads, &mut send_batch);
@@ -78,15 +78,15 @@ pub fn send(show: &Show) -> Result<Sent, MediaError> {
         }
         packets
     };
-    let (worker, mut sent) = (&worker, Sent::default());
+    let (worker, mut sent) = (&worker, Measurement::default());
     std::thread::scope(|scope| {
         let workers: Vec<_> = workers
             .drain(..)
             .map(|viewers| scope.spawn(move || worker(viewers)))
             .collect();
-        for frame in 0..pictures {
-            for n in 0..show.packets {
-                let (number, last) = (frame * show.packets + n, n + 1 == show.packets);
+        for frame in 0..total_frames {
+            for n in 0..workload.packets {
+                let (number, last) = (frame * workload.packets + n, n + 1 == workload.packets);
                 hub.push(
                     &live,
                     &track,

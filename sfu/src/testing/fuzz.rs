@@ -214,7 +214,7 @@ fn unframe(mut bytes: &[u8]) -> Vec<Vec<u8>> {
 
 proptest! {
     #[test]
-    fn stun_is_authentic_only_as_it_was_signed(check in mutated(vec![REQUEST.clone()]), response in mutated(vec![RESPONSE.clone()])) {
+    fn stun_authenticates_only_unmodified_messages(check in mutated(vec![REQUEST.clone()]), response in mutated(vec![RESPONSE.clone()])) {
         let password = agent("theirs").password;
         if let Some(request) = stun::request(&check)
             && request.is_authentic(&check, &password)
@@ -229,7 +229,7 @@ proptest! {
     }
 
     #[test]
-    fn feedback_asks_for_no_more_than_it_has_room_for(bytes in mutated(compounds())) {
+    fn rtcp_output_is_bounded_by_input_size(bytes in mutated(compounds())) {
         let messages = rtcp::read(&bytes);
         let numbers = |message: &RtcpMessage| if let RtcpMessage::Nack { numbers, .. } = message { numbers.len() } else { 1 };
         let sum: usize = messages.iter().map(numbers).sum();
@@ -238,7 +238,7 @@ proptest! {
     }
 
     #[test]
-    fn a_packets_parts_lie_inside_and_can_be_sent_on(raw in mutated(packets())) {
+    fn parsed_rtp_is_in_bounds_and_can_be_rewritten(raw in mutated(packets())) {
         if let Ok(header) = Header::parse(&raw) {
             prop_assert!(header.payload.end <= raw.len());
             let elements: usize = header.elements(&raw).map(|(_, data)| data.len() + 1).sum();
@@ -252,14 +252,14 @@ proptest! {
     }
 
     #[test]
-    fn any_payload_is_looked_at(payload in mutated(payloads())) {
+    fn keyframe_detection_never_panics(payload in mutated(payloads())) {
         for codec in Codec::ALL {
             codec.starts_keyframe(&payload);
         }
     }
 
     #[test]
-    fn a_trunks_frame_is_read_as_it_would_be_written(bytes in mutated(frames())) {
+    fn decoded_trunk_frames_round_trip(bytes in mutated(frames())) {
         if let Some(frame) = Frame::decode(&bytes) {
             let mut out = Vec::new();
             frame.encode(&mut out);
@@ -268,7 +268,7 @@ proptest! {
     }
 
     #[test]
-    fn an_offer_is_refused_or_answered_line_by_line(bytes in mutated(offers())) {
+    fn offers_are_rejected_or_get_a_well_formed_answer(bytes in mutated(offers())) {
         let text = String::from_utf8_lossy(&bytes);
         let _ = Fragment::parse(&text, 65_536);
         if let Ok(offer) = Offer::parse(&text, 65_536) {
@@ -288,7 +288,7 @@ proptest! {
     }
 
     #[test]
-    fn tcp_frames_come_out_as_they_went_in(datagrams in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..60), 0..8), mutations in prop::collection::vec(mutation(), 0..3)) {
+    fn tcp_frames_round_trip(datagrams in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..60), 0..8), mutations in prop::collection::vec(mutation(), 0..3)) {
         let (mut queue, mut bytes) = (SendQueue::new(4_096), Vec::new());
         prop_assert!(datagrams.iter().all(|datagram| queue.push(datagram)));
         queue.take(&mut bytes);

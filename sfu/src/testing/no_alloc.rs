@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 #[test]
-fn the_counter_counts() {
+fn allocation_counter_detects_allocations() {
     assert_eq!(measure(|| drop(Vec::<u8>::with_capacity(9))).count_total, 1);
 }
 

@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_handshake_is_read_many_times_over_and_a_flood_is_not() {
+    fn budget_allows_repeated_handshakes_but_not_a_flood() {
         let flight = [record(0, &[90, 800]), record(0, &[70]), record(1, &[12])].concat();
         check(&flight, BYTES_MAX / flight.len());
         check(&record(0, &[0; 100]), FRAGMENTS_MAX / 100);
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_seller_s_socket_gives_out_no_more_than_the_ration() {
+    async fn publisher_socket_discards_dtls_beyond_the_budget() {
         let ours = BudgetedRuntime
             .wrap_udp_socket(UdpSocket::bind("127.0.0.1:0").unwrap())
             .unwrap();
@@ -225,6 +225,6 @@ mod tests {
         }
         let (dtls, others): (Vec<_>, Vec<_>) = first.chunks(2).map(|pair| (pair[0], pair[1])).unzip();
         assert_eq!(dtls, [22, 22, 22, 22, 22, 0xff, 0xff]);
-        assert_eq!(others, [0x80; 7], "pictures go on");
+        assert_eq!(others, [0x80; 7], "RTP is unaffected");
     }
 }

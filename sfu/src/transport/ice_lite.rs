@@ -285,7 +285,7 @@ impl IceLiteTransport {
                 }
             }
             Err(error) => {
-                tracing::debug!(%error, "a viewer's DTLS failed");
+                tracing::debug!(%error, "viewer DTLS error");
                 // Only a handshake fails on a bad datagram. An open connection ignores it.
                 if self.state == TransportState::Handshaking && !matches!(error, Error::ErrInvalidPacketLength) {
                     self.state = TransportState::Closed;

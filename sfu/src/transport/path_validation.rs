@@ -71,20 +71,28 @@ mod tests {
     /// A validator that has selected port 1 and is validating port 2.
     fn validating() -> PathValidator {
         let mut validator = PathValidator::default();
-        assert_eq!(validator.on_check(udp(1), false, FIRST), None, "the first is taken");
-        assert_eq!(validator.on_check(udp(2), false, FIRST), None, "it only looks around");
+        assert_eq!(
+            validator.on_check(udp(1), false, FIRST),
+            None,
+            "the first path is selected"
+        );
+        assert_eq!(
+            validator.on_check(udp(2), false, FIRST),
+            None,
+            "a check without nomination"
+        );
         assert_eq!(validator.on_check(udp(2), true, FIRST), Some(FIRST));
         assert_eq!(validator.path(), Some(udp(1)));
         validator
     }
 
     #[test]
-    fn another_way_is_taken_when_it_answered() {
+    fn new_path_is_selected_after_its_response() {
         let mut validator = validating();
         assert_eq!(
             validator.on_check(udp(2), true, SECOND),
             Some(FIRST),
-            "the question is the same"
+            "the pending challenge is repeated"
         );
         for (from, transaction) in [(udp(2), SECOND), (udp(1), FIRST), (udp(3), FIRST)] {
             assert!(!validator.on_response(from, transaction), "{from:?} {transaction:?}");
@@ -92,14 +100,14 @@ mod tests {
         }
         assert!(validator.on_response(udp(2), FIRST));
         assert_eq!(validator.path(), Some(udp(2)));
-        assert!(!validator.on_response(udp(2), FIRST), "an answer counts once");
+        assert!(!validator.on_response(udp(2), FIRST), "a response is accepted once");
     }
 
     #[test]
-    fn the_old_way_may_be_chosen_again() {
+    fn renominating_the_old_path_cancels_the_challenge() {
         let mut validator = validating();
         assert_eq!(validator.on_check(udp(1), true, SECOND), None);
-        assert!(!validator.on_response(udp(2), FIRST), "it changed its mind");
+        assert!(!validator.on_response(udp(2), FIRST), "the challenge was cancelled");
         assert_eq!(validator.path(), Some(udp(1)));
     }
 }

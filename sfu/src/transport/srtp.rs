@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn another_implementation_opens_what_we_seal() {
+    fn rtc_crate_decrypts_protected_packets() {
         let rollover = 1 << 16;
         for (key, profile) in [
             (&[7u8; 16][..], ProtectionProfile::AeadAes128Gcm),

@@ -229,7 +229,7 @@ mod tests {
     const PASSWORD: &str = "VOkJxbRl1RmTxUk/WvJxBt";
 
     #[test]
-    fn the_rfcs_sample_is_read_and_authentic() {
+    fn rfc_5769_sample_parses_and_authenticates() {
         let request = request(&SAMPLE).unwrap();
         assert_eq!(
             (request.username, request.local_ufrag(), request.nominated),
@@ -243,12 +243,12 @@ mod tests {
     }
 
     #[test]
-    fn the_fingerprint_is_the_rfcs() {
+    fn fingerprint_matches_rfc_5769() {
         assert_eq!(crc32(&SAMPLE[..100]) ^ 0x5354_554e, 0xe57a_3bcf);
     }
 
     #[test]
-    fn another_implementation_reads_our_answer() {
+    fn rtc_crate_parses_the_success_response() {
         for from in ["192.0.2.1:32853", "[2001:db8::1]:5"] {
             let from: SocketAddr = from.parse().unwrap();
             let bytes = request(&SAMPLE).unwrap().success_response(from, PASSWORD);
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_or_changed_bytes_are_no_request() {
+    fn truncated_requests_are_rejected_and_corrupt_ones_do_not_panic() {
         for end in 0..SAMPLE.len() {
             assert_eq!(request(&SAMPLE[..end]), None, "cut to {end}");
         }

@@ -91,11 +91,11 @@ mod tests {
         let kept = balancer.auctions.len();
         present.sort_unstable();
         present.dedup_by_key(|(auction, _)| *auction);
-        assert_eq!(kept, present.len(), "an auction without viewers is forgotten");
+        assert_eq!(kept, present.len(), "an auction without viewers is removed");
     }
 
     #[test]
-    fn viewers_of_a_stage_are_spread_evenly() {
+    fn viewers_of_a_stream_are_spread_evenly() {
         check(1, "aaa", &[0, 0, 0]);
         check(0, "a", &[0]);
         check(2, "aaaa", &[0, 1, 0, 1]);
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lane_with_too_much_to_send_gets_nobody_new() {
+    fn overloaded_worker_gets_no_new_viewers() {
         let mut balancer = WorkerBalancer::new(2);
         balancer.set_overloaded(0, true);
         assert_eq!([balancer.assign("a"), balancer.assign("a")], [1, 1]);
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn who_never_came_leaves_nothing() {
+    fn releasing_an_unassigned_viewer_has_no_effect() {
         let mut balancer = WorkerBalancer::new(2);
         balancer.release("a", 0);
         balancer.assign("a");

@@ -56,7 +56,7 @@ impl Listeners {
         {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
-                "the second address must be of the other family",
+                "the two media addresses must be of different families (IPv4 and IPv6)",
             ));
         }
         let v6_only = options.ip_also.is_some();
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_bound_is_announced() {
+    fn bound_addresses_are_advertised() {
         check(&options(V4, None, false), &[V4], &[]);
         check(&options(V6, None, true), &[V6], &[V6]);
         check(&options(V4, Some(V6), true), &[V4, V6], &[V4, V6]);
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn an_announced_address_stands_for_its_own_family() {
+    fn announced_address_replaces_only_its_own_family() {
         let announce: IpAddr = "192.0.2.1".parse().unwrap();
         let mut both = options(V4, Some(V6), true);
         both.announce = Some(announce);
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_is_taken_is_named() {
+    fn bind_error_names_the_address() {
         let held = Listeners::bind(&options(V4, None, true)).unwrap();
         let (udp, tcp) = (held.address().unwrap(), held.tcp[0].local_addr().unwrap());
         let mut same = options(V4, None, true);
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn two_of_one_family_are_refused() {
+    fn two_addresses_of_one_family_are_rejected() {
         let error = Listeners::bind(&options(V4, Some(V4), false)).err().unwrap();
         assert_eq!(error.kind(), io::ErrorKind::InvalidInput);
     }

@@ -71,7 +71,7 @@ pub(crate) enum Input {
 pub(crate) struct Worker {
     pub(crate) index: usize,
     /// Whether this is the handshake worker.
-    pub(crate) is_handshake_worker: bool,
+    pub(crate) is_handshaker: bool,
     pub(crate) inputs: Receiver<Input>,
     egress: Arc<Egress>,
     pub(crate) mux: Arc<ViewerMux>,
@@ -94,20 +94,20 @@ pub(crate) struct Worker {
 impl Worker {
     pub(crate) fn new(
         index: usize,
-        is_handshake_worker: bool,
+        is_handshaker: bool,
         inputs: Receiver<Input>,
         egress: Arc<Egress>,
         mux: Arc<ViewerMux>,
         options: Arc<Options>,
         clock: MediaClock,
     ) -> Worker {
-        if !is_handshake_worker {
+        if !is_handshaker {
             metrics::shed_layers(index, 0);
         }
         Worker {
             overload: Strain::new(options.stay_max.as_micros() as u64),
             index,
-            is_handshake_worker,
+            is_handshaker,
             inputs,
             egress,
             mux,
@@ -131,12 +131,7 @@ impl Worker {
             let first = if self.viewers.is_empty() && self.overload.steps() == 0 {
                 self.inputs.recv().map_err(|_| RecvTimeoutError::Disconnected)
             } else {
-                let next_tick = self.last_tick
-                    + if self.is_handshake_worker {
-                        HANDSHAKE_TICK
-                    } else {
-                        SEND_TICK
-                    };
+                let next_tick = self.last_tick + if self.is_handshaker { HANDSHAKE_TICK } else { SEND_TICK };
                 let due = self.scheduled.front().map_or(next_tick, |(due, _)| next_tick.min(*due));
                 self.inputs.recv_timeout(due.saturating_duration_since(Instant::now()))
             };
@@ -186,20 +181,20 @@ impl Worker {
             Input::SetLayer { viewer: number, choice } => match self.viewers.get_mut(&number) {
                 Some(viewer) => viewer.set_layer_preference(choice, self.clock),
                 // The viewer moved to a send worker while this input was queued.
-                None if self.is_handshake_worker => drop(
+                None if self.is_handshaker => drop(
                     self.mux
                         .send_to_viewer(number, Input::SetLayer { viewer: number, choice }),
                 ),
                 None => {}
             },
-            Input::Close { viewer } => self.close_viewer(viewer, "it was ended"),
+            Input::Close { viewer } => self.close_viewer(viewer, "session deleted"),
             Input::Stop => return false,
         }
         true
     }
 
     fn adopt(&mut self, mut viewer: Box<Viewer>) {
-        if !self.is_handshake_worker {
+        if !self.is_handshaker {
             let hub = viewer.hub().clone();
             hub.count_worker_viewer(self.index, true);
             self.hubs.entry(hub.auction.clone()).or_default().push(viewer.number);
@@ -255,7 +250,7 @@ impl Worker {
     fn on_datagram(&mut self, number: u64, from: Path, bytes: &[u8]) {
         let Some(viewer) = self.viewers.get_mut(&number) else {
             // The viewer moved to a send worker while this datagram was queued.
-            if self.is_handshake_worker {
+            if self.is_handshaker {
                 self.mux.send_to_viewer(
                     number,
                     Input::Datagram {
@@ -279,7 +274,7 @@ impl Worker {
             for message in rtcp::read(&compound) {
                 match message {
                     RtcpMessage::Nack { ssrc, numbers } => {
-                        viewer.on_nack(ssrc, &numbers, self.clock, &mut self.send_batch)
+                        viewer.on_nack(ssrc, &numbers, self.clock, &mut self.send_batch);
                     }
                     RtcpMessage::ReceptionReport { ssrc, lsr, dlsr } => viewer.on_reception_report(ssrc, lsr, dlsr),
                     RtcpMessage::Twcc(feedback) => viewer.on_twcc(&feedback, self.clock),
@@ -289,8 +284,8 @@ impl Worker {
             }
         }
         match viewer.transport.state() {
-            TransportState::Closed => self.close_viewer(number, "its transport is closed"),
-            _ if bye => self.close_viewer(number, "it said goodbye"),
+            TransportState::Closed => self.close_viewer(number, "transport closed"),
+            _ if bye => self.close_viewer(number, "RTCP BYE"),
             TransportState::Open if before == TransportState::Handshaking => self.on_connected(number),
             _ => {}
         }
@@ -314,14 +309,14 @@ impl Worker {
 
     fn close_viewer(&mut self, number: u64, reason: &str) {
         let Some(mut viewer) = self.viewers.remove(&number) else {
-            if self.is_handshake_worker {
+            if self.is_handshaker {
                 self.mux.send_to_viewer(number, Input::Close { viewer: number });
             }
             return;
         };
-        tracing::debug!(viewer = number, auction = %viewer.hub().auction, reason, "a viewer leaves");
+        tracing::debug!(viewer = number, auction = %viewer.hub().auction, reason, "viewer removed");
         viewer.transport.close(Instant::now(), &mut self.send_batch);
-        if !self.is_handshake_worker {
+        if !self.is_handshaker {
             let hub = viewer.hub().clone();
             hub.count_worker_viewer(self.index, false);
             if let Some(numbers) = self.hubs.get_mut(&hub.auction) {
@@ -337,20 +332,16 @@ impl Worker {
 
     /// Periodic work: overload detection, DTLS retransmissions, timeouts, layer selection and sender reports.
     fn tick(&mut self, now: Instant) {
-        let every = if self.is_handshake_worker {
-            HANDSHAKE_TICK
-        } else {
-            SEND_TICK
-        };
+        let every = if self.is_handshaker { HANDSHAKE_TICK } else { SEND_TICK };
         if now < self.last_tick + every {
             return;
         }
         self.last_tick = now;
-        if let (false, Some(layers)) = (self.is_handshake_worker, self.overload.tick(self.clock.ms())) {
+        if let (false, Some(layers)) = (self.is_handshaker, self.overload.look(self.clock.ms())) {
             tracing::warn!(
                 worker = self.index,
                 layers,
-                "viewers do without so many layers: this is how much can be sent"
+                "send worker load changed: withholding this many simulcast layers from its viewers"
             );
             self.mux.set_overloaded(self.index, layers > 0);
             metrics::shed_layers(self.index, layers);
@@ -360,26 +351,25 @@ impl Worker {
             if viewer.transport.deadline().is_some_and(|due| due <= now) {
                 viewer.transport.timeout(now, &mut self.send_batch);
             }
-            let late = self.is_handshake_worker && now >= viewer.created_at + self.options.handshake_max;
-            let silent =
-                !self.is_handshake_worker && now >= viewer.transport.last_received() + self.options.viewer_silence;
+            let late = self.is_handshaker && now >= viewer.created_at + self.options.handshake_max;
+            let silent = !self.is_handshaker && now >= viewer.transport.last_received() + self.options.viewer_silence;
             if viewer.transport.state() == TransportState::Closed || late || silent {
                 gone.push(*number);
-            } else if !self.is_handshake_worker {
+            } else if !self.is_handshaker {
                 viewer.set_shed_layers(self.overload.steps());
                 viewer.select_layer(self.clock);
                 viewer.send_reports(now, self.clock, &mut self.send_batch);
             }
         }
         for number in gone {
-            self.close_viewer(number, "its time is over");
+            self.close_viewer(number, "timed out or closed");
         }
     }
 
     fn stop(&mut self) {
         let numbers: Vec<u64> = self.viewers.keys().copied().collect();
         for number in numbers {
-            self.close_viewer(number, "the node stops");
+            self.close_viewer(number, "node shutdown");
         }
     }
 

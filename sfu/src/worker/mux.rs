@@ -108,7 +108,7 @@ impl ViewerMux {
             return Err(MediaError::Busy("viewers"));
         }
         if table.balancer.is_overloaded() {
-            return Err(MediaError::Busy("lanes"));
+            return Err(MediaError::Busy("send workers are overloaded"));
         }
         table.next += 1;
         let viewer = table.next;

@@ -2,7 +2,7 @@
 
 #![allow(dead_code, unreachable_pub)]
 
-use super::PATIENCE;
+use super::TIMEOUT;
 use ring::hmac;
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
@@ -22,11 +22,11 @@ pub fn offer(ufrag: &str, password: &str) -> String {
 }
 
 /// The ICE password of every test agent.
-pub const OWN: &str = "0123456789abcdef012345";
+pub const OWN_PASSWORD: &str = "0123456789abcdef012345";
 
 /// The node's ICE credentials for one session, and the agent's own username fragment.
 #[derive(Clone)]
-pub struct Agent {
+pub struct IceAgent {
     pub ufrag: String,
     pub password: String,
     pub own: String,
@@ -72,9 +72,9 @@ pub fn candidates(text: &str) -> Vec<(String, SocketAddr)> {
         .collect()
 }
 
-impl Agent {
-    pub fn of(text: &str, own: &str) -> Agent {
-        Agent {
+impl IceAgent {
+    pub fn of(text: &str, own: &str) -> IceAgent {
+        IceAgent {
             ufrag: value(text, "a=ice-ufrag:").into(),
             password: value(text, "a=ice-pwd:").into(),
             own: own.into(),
@@ -97,29 +97,29 @@ impl Agent {
 }
 
 /// The viewer's socket.
-pub enum End {
+pub enum ViewerSocket {
     Udp(UdpSocket),
     Tcp(TcpStream),
 }
 
-impl End {
-    pub fn open(transport: &str, to: SocketAddr) -> End {
+impl ViewerSocket {
+    pub fn open(transport: &str, to: SocketAddr) -> ViewerSocket {
         if transport == "tcp" {
             let stream = TcpStream::connect(to).unwrap();
-            stream.set_read_timeout(Some(PATIENCE)).unwrap();
-            return End::Tcp(stream);
+            stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+            return ViewerSocket::Tcp(stream);
         }
         let any = if to.is_ipv4() { V4 } else { V6 };
         let socket = UdpSocket::bind((any, 0)).unwrap();
         socket.connect(to).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
-        End::Udp(socket)
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+        ViewerSocket::Udp(socket)
     }
 
     pub fn send(&mut self, bytes: &[u8]) {
         match self {
-            End::Udp(socket) => assert_eq!(socket.send(bytes).unwrap(), bytes.len()),
-            End::Tcp(stream) => {
+            ViewerSocket::Udp(socket) => assert_eq!(socket.send(bytes).unwrap(), bytes.len()),
+            ViewerSocket::Tcp(stream) => {
                 let mut frame = (bytes.len() as u16).to_be_bytes().to_vec();
                 frame.extend_from_slice(bytes);
                 stream.write_all(&frame).unwrap();
@@ -132,8 +132,8 @@ impl End {
         loop {
             let mut bytes = vec![0; 2_048];
             let length = match self {
-                End::Udp(socket) => socket.recv(&mut bytes).expect(what),
-                End::Tcp(stream) => {
+                ViewerSocket::Udp(socket) => socket.recv(&mut bytes).expect(what),
+                ViewerSocket::Tcp(stream) => {
                     let mut length = [0; 2];
                     stream.read_exact(&mut length).expect(what);
                     let length = usize::from(u16::from_be_bytes(length));
@@ -149,16 +149,18 @@ impl End {
     }
 
     /// Sends a check and waits for its response.
-    pub fn connect(&mut self, agent: &Agent) {
+    pub fn connect(&mut self, agent: &IceAgent) {
         let (transaction, bytes) = agent.check();
         self.send(&bytes);
-        self.receive("an answer", |b| b.starts_with(&[1, 1]) && b[8..20] == transaction);
+        self.receive("a binding response", |b| {
+            b.starts_with(&[1, 1]) && b[8..20] == transaction
+        });
     }
 
     /// Waits for the node's path challenge and responds to it.
-    pub fn confirm(&mut self) {
-        let question = self.receive("a question", |bytes| bytes.starts_with(&[0, 1]));
-        self.send(&message([1, 1], &question[8..20], &[], OWN));
+    pub fn answer_challenge(&mut self) {
+        let question = self.receive("a path challenge", |bytes| bytes.starts_with(&[0, 1]));
+        self.send(&message([1, 1], &question[8..20], &[], OWN_PASSWORD));
     }
 
     /// Waits for a DTLS handshake record.
@@ -168,9 +170,9 @@ impl End {
 
     /// Asserts that no datagram is waiting.
     #[track_caller]
-    pub fn is_silent(&self) {
-        let End::Udp(socket) = self else {
-            panic!("asked of UDP only")
+    pub fn assert_silent(&self) {
+        let ViewerSocket::Udp(socket) = self else {
+            panic!("only supported for UDP")
         };
         socket.set_nonblocking(true).unwrap();
         let got = socket.recv(&mut [0; 2_048]);

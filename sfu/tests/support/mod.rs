@@ -3,9 +3,9 @@
 #![allow(dead_code, unreachable_pub)]
 
 pub mod agent;
-pub mod insider;
-pub mod layered;
-pub mod lines;
+pub mod network;
+pub mod raw_viewer;
+pub mod simulcast;
 
 use async_trait::async_trait;
 use client::media::{MediaClientError, Publisher, PublisherOptions, Seen, Signal, Viewer, ViewerOptions};
@@ -22,12 +22,12 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 /// Timeout of every wait in these tests.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub async fn within<T>(what: &str, wait: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, wait)
+    tokio::time::timeout(TIMEOUT, wait)
         .await
-        .unwrap_or_else(|_| panic!("waited in vain: {what}"))
+        .unwrap_or_else(|_| panic!("timed out waiting for {what}"))
 }
 
 /// Waits until a viewer's statistics satisfy `met`.
@@ -47,7 +47,7 @@ pub async fn more_frames(viewer: &Viewer, more: u64) -> Seen {
 }
 
 /// Asserts that the viewer lost nothing and the stream stayed up, then stops everything.
-pub async fn in_peace((mut node, publisher, viewer): (Node, Publisher, Viewer)) {
+pub async fn assert_undisturbed((mut node, publisher, viewer): (Node, Publisher, Viewer)) {
     let seen = more_frames(&viewer, 20).await;
     assert_eq!((seen.connections, seen.missing), (1, 0), "{seen:?}");
     assert!(node.events.try_recv().is_err(), "the seller's stream stays up");
@@ -57,7 +57,7 @@ pub async fn in_peace((mut node, publisher, viewer): (Node, Publisher, Viewer)) 
 }
 
 /// Signaling that calls a node's `Media` directly.
-pub struct Direct {
+pub struct DirectSignal {
     pub media: Media,
     pub auction: String,
     pub origin: Option<u64>,
@@ -72,7 +72,7 @@ pub struct Direct {
 }
 
 #[async_trait]
-impl Signal for Direct {
+impl Signal for DirectSignal {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
         if self.once && self.used.swap(true, Ordering::Relaxed) {
             return Err(MediaClientError::NoAnswer("once".into()));
@@ -97,7 +97,7 @@ impl Signal for Direct {
         let port = self.media.udp_addr().port().to_string();
         if let Some(cut) = &self.cut {
             let own = port_of(&answer.sdp);
-            let wire = Wire::to(
+            let proxy = LossyProxy::to(
                 SocketAddr::new(self.media.udp_addr().ip(), own),
                 0,
                 |_| false,
@@ -105,7 +105,7 @@ impl Signal for Direct {
             )
             .await;
             return Ok((
-                answer.sdp.replace(&own.to_string(), &wire.address.port().to_string()),
+                answer.sdp.replace(&own.to_string(), &proxy.address.port().to_string()),
                 answer.session,
             ));
         }
@@ -142,13 +142,13 @@ pub struct Node {
 }
 
 /// A `RelayControl` that gives parents a proxy's address as this node's trunk address.
-pub struct Rewired {
+pub struct RedirectedControl {
     inner: TonicControl,
     trunk: watch::Receiver<Option<SocketAddr>>,
 }
 
 #[async_trait]
-impl RelayControl for Rewired {
+impl RelayControl for RedirectedControl {
     async fn subscribe(&self, peer: &Peer, mut request: SubscribeRequest) -> Result<SubscribeReply, ControlError> {
         if let Some(trunk) = *self.trunk.borrow() {
             request.trunk = trunk.to_string();
@@ -163,7 +163,7 @@ impl RelayControl for Rewired {
 
 impl Node {
     pub async fn start(id: u64, region: &str, trunk: watch::Receiver<Option<SocketAddr>>) -> Node {
-        let control = Arc::new(Rewired {
+        let control = Arc::new(RedirectedControl {
             inner: TonicControl::plain(),
             trunk,
         });
@@ -216,8 +216,8 @@ impl Node {
         }
     }
 
-    pub fn whip(&self, auction: &str) -> Direct {
-        Direct {
+    pub fn whip(&self, auction: &str) -> DirectSignal {
+        DirectSignal {
             media: self.media.clone(),
             auction: auction.into(),
             origin: None,
@@ -229,8 +229,8 @@ impl Node {
         }
     }
 
-    pub fn whep(&self, auction: &str, origin: u64) -> Direct {
-        Direct {
+    pub fn whep(&self, auction: &str, origin: u64) -> DirectSignal {
+        DirectSignal {
             publish: false,
             origin: Some(origin),
             ..self.whip(auction)
@@ -269,11 +269,11 @@ pub async fn nodes(regions: &[&str]) -> Vec<Node> {
     for (index, region) in regions.iter().enumerate() {
         nodes.push(Node::start(index as u64 + 1, region, none.clone()).await);
     }
-    acquaint(&nodes);
+    connect_peers(&nodes);
     nodes
 }
 
-pub fn acquaint(nodes: &[Node]) {
+pub fn connect_peers(nodes: &[Node]) {
     let peers: Vec<Peer> = nodes.iter().map(|node| node.peer.clone()).collect();
     for node in nodes {
         node.peers.send_replace(peers.clone());
@@ -282,7 +282,7 @@ pub fn acquaint(nodes: &[Node]) {
 
 /// A UDP proxy to `target` that drops one in `every` of the datagrams selected by `counts` (none if 0). Once `cut` is
 /// set, it drops everything.
-pub struct Wire {
+pub struct LossyProxy {
     pub address: SocketAddr,
     pub carried: Arc<AtomicU64>,
     pub lost: Arc<AtomicU64>,
@@ -316,8 +316,8 @@ impl Loss {
     }
 }
 
-impl Wire {
-    pub async fn to(target: SocketAddr, every: u64, counts: fn(&[u8]) -> bool, cut: Arc<AtomicBool>) -> Wire {
+impl LossyProxy {
+    pub async fn to(target: SocketAddr, every: u64, counts: fn(&[u8]) -> bool, cut: Arc<AtomicBool>) -> LossyProxy {
         let front = Arc::new(UdpSocket::bind("127.0.0.1:0").await.expect("a port"));
         let address = front.local_addr().expect("an address");
         let (carried, lost) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
@@ -336,18 +336,18 @@ impl Wire {
                     let back = Arc::new(UdpSocket::bind("127.0.0.1:0").await.expect("a port"));
                     back.connect(target).await.expect("connected");
                     new.insert(back.clone());
-                    tokio::spawn(carry_back(back, front.clone(), from, loss.clone()));
+                    tokio::spawn(forward_replies(back, front.clone(), from, loss.clone()));
                 }
                 if !loss.takes(&buffer[..length]) {
                     let _ = backs[&from].send(&buffer[..length]).await;
                 }
             }
         });
-        Wire { address, carried, lost }
+        LossyProxy { address, carried, lost }
     }
 }
 
-async fn carry_back(back: Arc<UdpSocket>, front: Arc<UdpSocket>, to: SocketAddr, loss: Arc<Loss>) {
+async fn forward_replies(back: Arc<UdpSocket>, front: Arc<UdpSocket>, to: SocketAddr, loss: Arc<Loss>) {
     let mut buffer = vec![0; 2048];
     while let Ok(length) = back.recv(&mut buffer).await {
         if !loss.takes(&buffer[..length]) {

@@ -1,6 +1,6 @@
 //! Lip sync: delaying one track on the uplink must not change its capture time in sender reports, even behind a relay.
 
-use crate::support::{Direct, Node, nodes, until};
+use crate::support::{DirectSignal, Node, nodes, until};
 use async_trait::async_trait;
 use client::media::{MediaClientError, Publisher, PublisherOptions, Seen, Signal, Viewer};
 use std::collections::HashMap;
@@ -10,18 +10,18 @@ use std::time::Duration;
 use tokio::net::UdpSocket;
 
 /// Extra delay of audio on the uplink.
-const HELD: Duration = Duration::from_millis(80);
+const AUDIO_DELAY: Duration = Duration::from_millis(80);
 /// The synthetic publisher's Opus payload type.
 const OPUS: u8 = 111;
 
 /// Signaling that routes a publisher through a proxy which delays its audio RTP and RTCP.
-struct Uplink {
-    inner: Direct,
-    held: Duration,
+struct DelayingSignal {
+    inner: DirectSignal,
+    delay: Duration,
 }
 
 #[async_trait]
-impl Signal for Uplink {
+impl Signal for DelayingSignal {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
         // Strip the candidates so that the node cannot bypass the proxy.
         let candidates = |line: &&str| !line.starts_with("a=candidate");
@@ -37,8 +37,8 @@ impl Signal for Uplink {
             .expect("a candidate");
         let port: u16 = candidate.split(' ').nth(5).unwrap().parse().unwrap();
         let target = SocketAddr::new(self.inner.media.udp_addr().ip(), port);
-        let wire = wire(target, self.held).await;
-        Ok((answer.replace(&port.to_string(), &wire.port().to_string()), session))
+        let proxy = proxy(target, self.delay).await;
+        Ok((answer.replace(&port.to_string(), &proxy.port().to_string()), session))
     }
 
     async fn end(&self, session: &str) {
@@ -59,12 +59,12 @@ fn is_rtcp(bytes: &[u8]) -> bool {
 }
 
 /// Starts a UDP proxy to `target` that delays the packets of the Opus stream.
-async fn wire(target: SocketAddr, held: Duration) -> SocketAddr {
+async fn proxy(target: SocketAddr, delay: Duration) -> SocketAddr {
     let front = Arc::new(UdpSocket::bind("127.0.0.1:0").await.expect("a port"));
     let address = front.local_addr().expect("an address");
     tokio::spawn(async move {
         let mut backs: HashMap<SocketAddr, Arc<UdpSocket>> = HashMap::new();
-        let mut sound = None;
+        let mut audio_ssrc = None;
         let mut buffer = vec![0; 2048];
         while let Ok((length, from)) = front.recv_from(&mut buffer).await {
             let bytes = buffer[..length].to_vec();
@@ -83,16 +83,16 @@ async fn wire(target: SocketAddr, held: Duration) -> SocketAddr {
             let back = backs[&from].clone();
             let stream = ssrc(&bytes);
             if stream.is_some() && !is_rtcp(&bytes) && bytes[1] & 0x7f == OPUS {
-                sound = stream;
+                audio_ssrc = stream;
             }
-            let held = if stream.is_some() && stream == sound {
-                held
+            let delay = if stream.is_some() && stream == audio_ssrc {
+                delay
             } else {
                 Duration::ZERO
             };
             tokio::spawn(async move {
-                if !held.is_zero() {
-                    tokio::time::sleep(held).await;
+                if !delay.is_zero() {
+                    tokio::time::sleep(delay).await;
                 }
                 let _ = back.send(&bytes).await;
             });
@@ -101,32 +101,32 @@ async fn wire(target: SocketAddr, held: Duration) -> SocketAddr {
     address
 }
 
-fn publish(node: &Node, held: Duration) -> Publisher {
+fn publish(node: &Node, delay: Duration) -> Publisher {
     let inner = node.whip("lamp");
-    Publisher::start(PublisherOptions::default(), Arc::new(Uplink { inner, held })).unwrap()
+    Publisher::start(PublisherOptions::default(), Arc::new(DelayingSignal { inner, delay })).unwrap()
 }
 
 /// How many milliseconds later audio arrives than the video captured with it, according to the sender reports.
-fn apart(seen: &Seen) -> Option<i64> {
+fn skew_ms(seen: &Seen) -> Option<i64> {
     Some((seen.audio_late_us? - seen.video_late_us?) / 1_000)
 }
 
 /// Waits until the reported skew is within 25 ms of `expect`.
-async fn told(viewer: &Viewer, expect: i64) {
-    until(viewer, &format!("reports that tell of {expect} ms"), |seen| {
-        apart(seen).is_some_and(|apart| (apart - expect).abs() <= 25)
+async fn await_skew(viewer: &Viewer, expect: i64) {
+    until(viewer, &format!("a reported skew of {expect} ms"), |seen| {
+        skew_ms(seen).is_some_and(|skew_ms| (skew_ms - expect).abs() <= 25)
     })
     .await;
 }
 
 /// Asserts that sender reports at the origin and at a relay reveal the audio delay, so that a player can compensate.
-async fn check(held: Duration) {
+async fn check(delay: Duration) {
     let mut nodes = nodes(&["east", "west"]).await;
-    let publisher = publish(&nodes[0], held);
+    let publisher = publish(&nodes[0], delay);
     nodes[0].up().await;
     let viewers = [nodes[0].view("lamp", 1), nodes[1].view("lamp", 1)];
     for viewer in &viewers {
-        told(viewer, held.as_millis() as i64).await;
+        await_skew(viewer, delay.as_millis() as i64).await;
     }
     for viewer in viewers {
         viewer.stop().await;
@@ -138,11 +138,11 @@ async fn check(held: Duration) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sound_and_picture_that_come_together_are_in_step() {
+async fn undelayed_audio_and_video_are_in_sync() {
     check(Duration::ZERO).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sound_that_the_uplink_holds_back_keeps_its_place() {
-    check(HELD).await;
+async fn delayed_audio_keeps_its_capture_time() {
+    check(AUDIO_DELAY).await;
 }

@@ -2,7 +2,7 @@
 //!
 //! The node is the DTLS client, so this side is the server.
 
-use super::agent::{Agent, End, OWN, V4, candidates, offer};
+use super::agent::{IceAgent, OWN_PASSWORD, V4, ViewerSocket, candidates, offer};
 use super::is_media;
 use bytes::BytesMut;
 use rtc::dtls::config::{ClientAuthType, ConfigBuilder, ExtendedMasterSecretType};
@@ -22,19 +22,19 @@ use tokio::task::block_in_place;
 /// Placeholder address for the DTLS endpoint. The socket has the real one.
 const NODE: SocketAddr = SocketAddr::new(V4, 9);
 /// Length of a DTLS record header. Its last two bytes are the record's length.
-pub(crate) const HEAD: usize = 13;
+pub(crate) const RECORD_HEADER: usize = 13;
 /// Handshake type of ServerHello, which follows the HelloVerifyRequest exchange.
 const SERVER_HELLO: u8 = 2;
 
 /// A viewer under a test's direct control.
-pub(crate) struct Insider {
-    pub(crate) end: End,
+pub(crate) struct RawViewer {
+    pub(crate) end: ViewerSocket,
     pub(crate) session: String,
     /// SSRC of the node's video.
     pub(crate) ssrc: u32,
-    agent: Agent,
+    agent: IceAgent,
     dtls: Endpoint,
-    seals: Option<Context>,
+    srtcp: Option<Context>,
     /// Sequence number of the last injected record, far above those of the real records.
     number: u32,
 }
@@ -58,25 +58,25 @@ fn server() -> (Endpoint, String) {
     (endpoint, print.join(":"))
 }
 
-impl Insider {
+impl RawViewer {
     /// Sends a WHEP offer and completes an ICE check.
-    pub(crate) async fn join(media: &Media, auction: &str) -> Insider {
+    pub(crate) async fn join(media: &Media, auction: &str) -> RawViewer {
         let (dtls, print) = server();
-        let offer = offer("mine", OWN).replace(&["3C"; 32].join(":"), &print);
+        let offer = offer("mine", OWN_PASSWORD).replace(&["3C"; 32].join(":"), &print);
         let answer = media.watch(auction, None, &offer).await.unwrap();
-        let agent = Agent::of(&answer.sdp, "mine");
+        let agent = IceAgent::of(&answer.sdp, "mine");
         let (transport, address) = candidates(&answer.sdp).remove(0);
         let ssrc = answer.sdp.lines().find_map(|line| line.strip_prefix("a=ssrc:"));
         let ssrc = ssrc.unwrap().split(' ').next().unwrap().parse().unwrap();
-        let mut end = End::open(&transport, address);
+        let mut end = ViewerSocket::open(&transport, address);
         block_in_place(|| end.connect(&agent));
-        Insider {
+        RawViewer {
             end,
             session: answer.session,
             ssrc,
             agent,
             dtls,
-            seals: None,
+            srtcp: None,
             number: 1_000,
         }
     }
@@ -101,7 +101,7 @@ impl Insider {
     pub(crate) fn hello(&mut self) -> Vec<Vec<u8>> {
         loop {
             let (flight, _) = self.next();
-            if flight.first().is_some_and(|bytes| bytes[HEAD] == SERVER_HELLO) {
+            if flight.first().is_some_and(|bytes| bytes[RECORD_HEADER] == SERVER_HELLO) {
                 return records(&flight);
             }
             flight.iter().for_each(|bytes| self.end.send(bytes));
@@ -130,11 +130,11 @@ impl Insider {
             .unwrap();
         let (keys, provider) = (&config.keys, rtc::crypto::default_provider().unwrap());
         let (key, salt) = (&keys.local_master_key, &keys.local_master_salt);
-        self.seals = Some(Context::new(key, salt, profile, None, None, provider.crypto()).unwrap());
+        self.srtcp = Some(Context::new(key, salt, profile, None, None, provider.crypto()).unwrap());
     }
 
     /// Sends records with fresh sequence numbers, so that replay detection does not discard them.
-    pub(crate) fn send_anew(&mut self, records: Vec<Vec<u8>>) {
+    pub(crate) fn send_renumbered(&mut self, records: Vec<Vec<u8>>) {
         for mut record in records {
             self.number += 1;
             if let Some(number) = record.get_mut(7..11) {
@@ -145,25 +145,25 @@ impl Insider {
     }
 
     /// Protects an RTCP packet with the session's keys.
-    pub(crate) fn seal(&mut self, feedback: &[u8]) -> Vec<u8> {
-        self.seals.as_mut().unwrap().encrypt_rtcp(feedback).unwrap().to_vec()
+    pub(crate) fn protect_rtcp(&mut self, feedback: &[u8]) -> Vec<u8> {
+        self.srtcp.as_mut().unwrap().encrypt_rtcp(feedback).unwrap().to_vec()
     }
 
     /// Waits for video that the node sent after processing everything sent so far.
-    pub(crate) fn sees(&mut self) {
+    pub(crate) fn await_video(&mut self) {
         self.end.connect(&self.agent);
-        self.end.receive("a picture", is_media);
+        self.end.receive("a video frame", is_media);
     }
 
     /// Sends an RTCP BYE and asserts that the node closes with a DTLS alert instead of answering the next check.
     pub(crate) fn leave(&mut self) {
-        let goodbye = self.seal(&[0x81, 203, 0, 1, 0, 0, 0, 1]);
+        let goodbye = self.protect_rtcp(&[0x81, 203, 0, 1, 0, 0, 0, 1]);
         self.end.send(&goodbye);
         self.end.send(&self.agent.check().1);
         let said = self
             .end
             .receive("an end", |bytes| matches!(bytes.first(), Some(1 | 21)));
-        assert_eq!(said[0], 21, "the node heeds a goodbye");
+        assert_eq!(said[0], 21, "the node closes the session on BYE");
     }
 }
 
@@ -171,9 +171,9 @@ impl Insider {
 fn records(flight: &[Vec<u8>]) -> Vec<Vec<u8>> {
     let mut records = Vec::new();
     for mut rest in flight.iter().map(Vec::as_slice) {
-        while let Some(length) = rest.get(HEAD - 2..HEAD) {
+        while let Some(length) = rest.get(RECORD_HEADER - 2..RECORD_HEADER) {
             let length = usize::from(u16::from_be_bytes([length[0], length[1]]));
-            let (record, more) = rest.split_at(HEAD + length);
+            let (record, more) = rest.split_at(RECORD_HEADER + length);
             records.push(record.to_vec());
             rest = more;
         }

@@ -2,7 +2,7 @@
 //!
 //! The tests send raw binding requests (`support::agent`) and observe the node's responses and first DTLS flight.
 
-use crate::support::agent::{Agent, End, OWN, V4, V6, candidates, offer};
+use crate::support::agent::{IceAgent, OWN_PASSWORD, V4, V6, ViewerSocket, candidates, offer};
 use sfu::{Answer, Media, Options, TonicControl};
 use std::io::Read as _;
 use std::sync::Arc;
@@ -16,15 +16,15 @@ async fn media(options: Options) -> Media {
         .expect("media starts")
 }
 
-async fn join(media: &Media) -> (Answer, Agent) {
-    let offer = offer("mine", OWN);
+async fn join(media: &Media) -> (Answer, IceAgent) {
+    let offer = offer("mine", OWN_PASSWORD);
     let answer = media.watch("lamp", None, &offer).await.unwrap();
-    let agent = Agent::of(&answer.sdp, "mine");
+    let agent = IceAgent::of(&answer.sdp, "mine");
     (answer, agent)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_door_that_is_announced_is_open() {
+async fn every_advertised_candidate_is_reachable() {
     let media = media(Options {
         ip: V4,
         ip_also: Some(V6),
@@ -33,12 +33,12 @@ async fn every_door_that_is_announced_is_open() {
     })
     .await;
     let (answer, _) = join(&media).await;
-    let doors = candidates(&answer.sdp);
-    let kinds: Vec<_> = doors.iter().map(|(t, a)| (t.as_str(), a.is_ipv4())).collect();
+    let advertised = candidates(&answer.sdp);
+    let kinds: Vec<_> = advertised.iter().map(|(t, a)| (t.as_str(), a.is_ipv4())).collect();
     assert_eq!(kinds, [("udp", true), ("udp", false), ("tcp", true), ("tcp", false)]);
-    for (transport, address) in doors {
+    for (transport, address) in advertised {
         let (_, agent) = join(&media).await;
-        let mut end = End::open(&transport, address);
+        let mut end = ViewerSocket::open(&transport, address);
         end.connect(&agent);
         end.handshake();
     }
@@ -46,7 +46,7 @@ async fn every_door_that_is_announced_is_open() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_connection_ends_with_its_viewer() {
+async fn tcp_connection_closes_with_its_session() {
     let media = media(Options {
         tcp_port: Some(0),
         ..Options::default()
@@ -54,10 +54,10 @@ async fn a_connection_ends_with_its_viewer() {
     .await;
     let (answer, agent) = join(&media).await;
     let (transport, address) = candidates(&answer.sdp).pop().unwrap();
-    let mut end = End::open(&transport, address);
+    let mut end = ViewerSocket::open(&transport, address);
     end.connect(&agent);
     media.end(&answer.session).await.unwrap();
-    let End::Tcp(mut stream) = end else {
+    let ViewerSocket::Tcp(mut stream) = end else {
         panic!("{transport}")
     };
     // DTLS flights may still arrive before the connection closes.
@@ -66,43 +66,43 @@ async fn a_connection_ends_with_its_viewer() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restart_lets_the_old_pair_go_on_until_another_is_chosen() {
+async fn ice_restart_keeps_the_old_pair_until_a_new_one_is_nominated() {
     let media = media(Options::default()).await;
     let (answer, old) = join(&media).await;
     let (transport, address) = candidates(&answer.sdp).remove(0);
-    let mut before = End::open(&transport, address);
+    let mut before = ViewerSocket::open(&transport, address);
     before.connect(&old);
     // Browsers include candidates in the restart fragment.
     let fragment = "a=ice-ufrag:mine2\r\na=ice-pwd:0123456789abcdef012345\r\nm=video 9 UDP/TLS/RTP/SAVPF 96\r\na=mid:0\r\n\
                     a=candidate:1 1 udp 2130706431 127.0.0.1 9 typ host\r\n";
     let restarted = media.patch(&answer.session, fragment).await.unwrap();
-    let new = Agent::of(&restarted.expect("a restart is answered"), "mine2");
+    let new = IceAgent::of(&restarted.expect("a restart is answered"), "mine2");
     assert_ne!((&new.ufrag, &new.password), (&old.ufrag, &old.password));
     let again = media.patch(&answer.session, fragment).await.unwrap();
     assert_eq!(again, None, "the same credentials are no restart");
     before.connect(&old);
-    let mut after = End::open(&transport, address);
+    let mut after = ViewerSocket::open(&transport, address);
     after.connect(&new);
-    after.confirm();
+    after.answer_challenge();
     after.handshake();
     // The old credentials are now invalid. Checks are processed in order, so the later response shows that this one was
     // ignored.
-    let mut late = End::open(&transport, address);
+    let mut late = ViewerSocket::open(&transport, address);
     late.send(&old.check().1);
     after.connect(&new);
-    late.is_silent();
+    late.assert_silent();
     media.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stranger_neither_moves_nor_ends_a_viewer() {
+async fn unauthenticated_peer_cannot_redirect_or_end_a_session() {
     let media = media(Options::default()).await;
     let (answer, agent) = join(&media).await;
     let (transport, address) = candidates(&answer.sdp).remove(0);
-    let mut viewer = End::open(&transport, address);
+    let mut viewer = ViewerSocket::open(&transport, address);
     viewer.connect(&agent);
-    let mut stranger = End::open(&transport, address);
-    let guess = Agent {
+    let mut stranger = ViewerSocket::open(&transport, address);
+    let guess = IceAgent {
         password: "0000000000000000000000".into(),
         ..agent.clone()
     };
@@ -124,39 +124,39 @@ async fn a_stranger_neither_moves_nor_ends_a_viewer() {
     viewer.connect(&agent);
     // The node still retransmits its handshake to the viewer's own address.
     viewer.handshake();
-    stranger.is_silent();
+    stranger.assert_silent();
     media.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_viewer_sends_nobody_what_they_never_asked_for() {
+async fn media_moves_only_to_a_validated_path() {
     let media = media(Options::default()).await;
     let (answer, agent) = join(&media).await;
     let (transport, address) = candidates(&answer.sdp).remove(0);
-    let mut viewer = End::open(&transport, address);
+    let mut viewer = ViewerSocket::open(&transport, address);
     viewer.connect(&agent);
     viewer.handshake();
     // Valid checks from an address that never answers the challenge, as if the source were spoofed.
-    let mut elsewhere = End::open(&transport, address);
+    let mut elsewhere = ViewerSocket::open(&transport, address);
     for _ in 0..3 {
         elsewhere.send(&agent.check().1);
-        for (kind, what) in [([1, 1], "an answer"), ([0, 1], "a question")] {
+        for (kind, what) in [([1, 1], "a binding response"), ([0, 1], "a path challenge")] {
             assert!(
                 elsewhere.receive(what, |_| true).starts_with(&kind),
                 "{what} comes next"
             );
         }
         viewer.handshake();
-        elsewhere.is_silent();
+        elsewhere.assert_silent();
     }
     elsewhere.connect(&agent);
-    elsewhere.confirm();
+    elsewhere.answer_challenge();
     elsewhere.handshake();
     media.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn silent_connections_keep_nobody_out() {
+async fn idle_tcp_connections_do_not_lock_viewers_out() {
     let media = media(Options {
         tcp_port: Some(0),
         tcp_connections_max: 4,
@@ -165,11 +165,11 @@ async fn silent_connections_keep_nobody_out() {
     .await;
     let (answer, agent) = join(&media).await;
     let (transport, address) = candidates(&answer.sdp).pop().unwrap();
-    let silent: Vec<End> = (0..12).map(|_| End::open(&transport, address)).collect();
-    let mut viewer = End::open(&transport, address);
+    let silent: Vec<ViewerSocket> = (0..12).map(|_| ViewerSocket::open(&transport, address)).collect();
+    let mut viewer = ViewerSocket::open(&transport, address);
     viewer.connect(&agent);
     viewer.handshake();
-    let more: Vec<End> = (0..12).map(|_| End::open(&transport, address)).collect();
+    let more: Vec<ViewerSocket> = (0..12).map(|_| ViewerSocket::open(&transport, address)).collect();
     viewer.connect(&agent);
     drop((silent, more));
     media.shutdown().await;

@@ -35,7 +35,7 @@ use webrtc::peer_connection::{
 pub(crate) const LAYERS: [(&str, u16, usize); 3] = [("q", 180, 150_000), ("h", 360, 500_000), ("f", 720, 1_500_000)];
 /// Frames per second and per GOP.
 const FPS: usize = 20;
-const GROUP: usize = 20;
+const GOP_FRAMES: usize = 20;
 
 fn codec(payload_type: u8, name: &str, fmtp: &str) -> RTCRtpCodecParameters {
     let feedback = |typ: &str, parameter: &str| RTCPFeedback {
@@ -91,12 +91,12 @@ struct Peer {
 
 impl Peer {
     /// `rtx` enables RTX.
-    async fn build(again: bool) -> Peer {
+    async fn build(rtx: bool) -> Peer {
         let mut engine = MediaEngine::default();
         engine
             .register_codec(codec(96, "VP8", ""), RtpCodecKind::Video)
             .unwrap();
-        if again {
+        if rtx {
             engine
                 .register_codec(codec(97, "rtx", "apt=96"), RtpCodecKind::Video)
                 .unwrap();
@@ -153,7 +153,7 @@ impl Peer {
 }
 
 /// A publisher with three layers.
-pub(crate) struct Seller {
+pub(crate) struct SimulcastPublisher {
     connection: Arc<dyn PeerConnection>,
     /// Whether each layer is being sent.
     pub(crate) on: Arc<[AtomicBool; 3]>,
@@ -162,31 +162,31 @@ pub(crate) struct Seller {
     task: JoinHandle<()>,
 }
 
-fn picture(layer: usize, number: usize) -> Bytes {
-    let (_, rows, rate) = LAYERS[layer];
-    let key = number.is_multiple_of(GROUP);
+fn synthetic_frame(layer: usize, number: usize) -> Bytes {
+    let (_, height, rate) = LAYERS[layer];
+    let key = number.is_multiple_of(GOP_FRAMES);
     // A keyframe is four times the size of a delta frame.
-    let bytes = rate / 8 / FPS * GROUP / (GROUP + 3) * if key { 4 } else { 1 };
+    let bytes = rate / 8 / FPS * GOP_FRAMES / (GOP_FRAMES + 3) * if key { 4 } else { 1 };
     let mut frame = BytesMut::zeroed(bytes);
     frame[0] = u8::from(!key);
     if key {
         frame[3..6].copy_from_slice(&[0x9d, 0x01, 0x2a]);
-        frame[6..8].copy_from_slice(&(rows * 16 / 9).to_le_bytes());
-        frame[8..10].copy_from_slice(&rows.to_le_bytes());
+        frame[6..8].copy_from_slice(&(height * 16 / 9).to_le_bytes());
+        frame[8..10].copy_from_slice(&height.to_le_bytes());
     }
     frame.freeze()
 }
 
 /// Packets in `frames` frames of a layer, which must be whole GOPs.
-pub(crate) fn packets(layer: usize, pictures: usize) -> usize {
-    assert!(pictures.is_multiple_of(GROUP), "whole groups only");
-    let packets = |number| packetise(&picture(layer, number), 0).len();
-    (0..pictures).map(packets).sum()
+pub(crate) fn packets(layer: usize, frames: usize) -> usize {
+    assert!(frames.is_multiple_of(GOP_FRAMES), "whole GOPs only");
+    let packets = |number| packetise(&synthetic_frame(layer, number), 0).len();
+    (0..frames).map(packets).sum()
 }
 
-impl Seller {
+impl SimulcastPublisher {
     /// Starts publishing. `answer` exchanges the offer with a node.
-    pub(crate) async fn start<A: Future<Output = String>>(answer: impl FnOnce(String) -> A) -> Seller {
+    pub(crate) async fn start<A: Future<Output = String>>(answer: impl FnOnce(String) -> A) -> SimulcastPublisher {
         let mut peer = Peer::build(false).await;
         let ssrcs: Vec<u32> = LAYERS.iter().map(|_| rand::random()).collect();
         let encoding = |(layer, ssrc): (&(&str, u16, usize), &u32)| RTCRtpEncodingParameters {
@@ -213,7 +213,7 @@ impl Seller {
         let names = (id("sdes:mid"), id("sdes:rtp-stream-id"));
         let on = Arc::new([true, true, true].map(AtomicBool::new));
         let task = tokio::spawn(send(track, ssrcs, names, on.clone()));
-        Seller {
+        SimulcastPublisher {
             connection: peer.connection,
             on,
             answer,
@@ -234,13 +234,13 @@ async fn send(track: Arc<TrackLocalStaticRTP>, ssrcs: Vec<u32>, (mid, rid): (u8,
     for number in 0.. {
         pace.tick().await;
         for (layer, ssrc) in ssrcs.iter().enumerate() {
-            let (sequence, time, pictures) = &mut counts[layer];
+            let (sequence, time, picture_id) = &mut counts[layer];
             *time = time.wrapping_add(90_000 / FPS as u32);
             if !on[layer].load(Ordering::Relaxed) {
                 continue;
             }
-            *pictures = pictures.wrapping_add(1);
-            let payloads = packetise(&picture(layer, number), *pictures);
+            *picture_id = picture_id.wrapping_add(1);
+            let payloads = packetise(&synthetic_frame(layer, number), *picture_id);
             let last = payloads.len() - 1;
             for (index, payload) in payloads.into_iter().enumerate() {
                 *sequence = sequence.wrapping_add(1);
@@ -267,31 +267,33 @@ async fn send(track: Arc<TrackLocalStaticRTP>, ssrcs: Vec<u32>, (mid, rid): (u8,
 
 /// What a viewer has received.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Seen {
+pub(crate) struct ViewerStats {
     /// Complete frames.
-    pub(crate) pictures: u64,
+    pub(crate) frames: u64,
     /// Height of the latest keyframe, and the sequence of distinct heights.
-    pub(crate) rows: u16,
+    pub(crate) height: u16,
     pub(crate) steps: Vec<u16>,
     /// Packets still missing.
     pub(crate) missing: u64,
     /// Discontinuities in picture ids or timestamps, which a decoder would notice.
-    pub(crate) noticed: Vec<String>,
+    pub(crate) discontinuities: Vec<String>,
     /// Payload bytes.
     pub(crate) bytes: u64,
 }
 
 /// A viewer that sends NACKs and TWCC feedback.
-pub(crate) struct Watcher {
+pub(crate) struct SimulcastViewer {
     connection: Arc<dyn PeerConnection>,
     pub(crate) session: String,
-    pub(crate) seen: watch::Receiver<Seen>,
+    pub(crate) seen: watch::Receiver<ViewerStats>,
     task: JoinHandle<()>,
 }
 
-impl Watcher {
+impl SimulcastViewer {
     /// Starts viewing. `answer` exchanges the offer with a node and returns the session and the SDP answer.
-    pub(crate) async fn start<A: Future<Output = (String, String)>>(answer: impl FnOnce(String) -> A) -> Watcher {
+    pub(crate) async fn start<A: Future<Output = (String, String)>>(
+        answer: impl FnOnce(String) -> A,
+    ) -> SimulcastViewer {
         let mut peer = Peer::build(true).await;
         let init = RTCRtpTransceiverInit {
             direction: RTCRtpTransceiverDirection::Recvonly,
@@ -304,13 +306,13 @@ impl Watcher {
         let offer = peer.offer().await;
         let (session, answer) = answer(offer).await;
         peer.open(&answer).await;
-        let (told, seen) = watch::channel(Seen::default());
+        let (stats, seen) = watch::channel(ViewerStats::default());
         let connection = peer.connection.clone();
         let task = tokio::spawn(async move {
             let track = peer.tracks.recv().await.expect("a track");
-            look(track, told).await;
+            observe(track, stats).await;
         });
-        Watcher {
+        SimulcastViewer {
             connection,
             session,
             seen,
@@ -319,7 +321,7 @@ impl Watcher {
     }
 
     /// Waits until the statistics satisfy `met`.
-    pub(crate) async fn until(&self, what: &str, met: impl Fn(&Seen) -> bool) -> Seen {
+    pub(crate) async fn until(&self, what: &str, met: impl Fn(&ViewerStats) -> bool) -> ViewerStats {
         let mut seen = self.seen.clone();
         let met = within(what, seen.wait_for(|seen| met(seen))).await;
         met.expect("the viewer runs").clone()
@@ -331,7 +333,7 @@ impl Watcher {
     }
 }
 
-async fn look(track: Arc<dyn TrackRemote>, told: watch::Sender<Seen>) {
+async fn observe(track: Arc<dyn TrackRemote>, stats: watch::Sender<ViewerStats>) {
     let mut frames = Frames::default();
     // Timestamp and picture id of the newest frame.
     let mut newest: Option<(u32, u16)> = None;
@@ -342,17 +344,17 @@ async fn look(track: Arc<dyn TrackRemote>, told: watch::Sender<Seen>) {
         let header = &packet.header;
         let described = descriptor(&packet.payload);
         let whole = frames.packet(header.sequence_number, header.timestamp, header.marker, &packet.payload);
-        told.send_modify(|seen| {
+        stats.send_modify(|seen| {
             seen.bytes += packet.payload.len() as u64;
             seen.missing = frames.missing();
-            seen.pictures += u64::from(whole.is_some());
+            seen.frames += u64::from(whole.is_some());
             let Some(described) = described else { return };
             if described.keyframe
-                && let Some((_, rows)) = Codec::Vp8.size(&packet.payload)
-                && rows != seen.rows
+                && let Some((_, height)) = Codec::Vp8.size(&packet.payload)
+                && height != seen.height
             {
-                seen.rows = rows;
-                seen.steps.push(rows);
+                seen.height = height;
+                seen.steps.push(height);
             }
             let picture = described.picture.unwrap_or(0);
             let Some((time, number)) = newest else {
@@ -370,7 +372,7 @@ async fn look(track: Arc<dyn TrackRemote>, told: watch::Sender<Seen>) {
             // A frame lasts 4,500 ticks. A step of up to two frames is allowed.
             if !(1..=2 * 4_500).contains(&later) || next != 1 {
                 let line = format!("picture {number} at {time}, then {picture} after {later}");
-                seen.noticed.push(line);
+                seen.discontinuities.push(line);
             }
             newest = Some((header.timestamp, picture));
         });

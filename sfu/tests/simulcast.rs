@@ -1,7 +1,7 @@
 //! Simulcast: each viewer gets the layer that fits its bandwidth and preference, and switches are invisible to its
 //! decoder.
 
-use crate::support::layered::{LAYERS, Seller, Watcher, packets};
+use crate::support::simulcast::{LAYERS, SimulcastPublisher, SimulcastViewer, packets};
 use crate::support::{Node, nodes, within};
 use emulator::{Proxy, Rate, Weather};
 use sfu::{Choice, MediaError, Options, TonicControl};
@@ -11,16 +11,16 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use testkit::timing;
 
-async fn seller(node: &Node) -> Seller {
+async fn publisher(node: &Node) -> SimulcastPublisher {
     let media = node.media.clone();
-    Seller::start(async move |offer: String| media.publish("lamp", &offer).await.unwrap().sdp).await
+    SimulcastPublisher::start(async move |offer: String| media.publish("lamp", &offer).await.unwrap().sdp).await
 }
 
 /// `via` is a proxy that replaces the node's port in the answer.
-async fn viewer(node: &Node, via: Option<SocketAddr>) -> Watcher {
+async fn viewer(node: &Node, via: Option<SocketAddr>) -> SimulcastViewer {
     let media = node.media.clone();
     let port = media.udp_addr().port().to_string();
-    Watcher::start(async move |offer: String| {
+    SimulcastViewer::start(async move |offer: String| {
         let answer = media.watch("lamp", Some(1), &offer).await.unwrap();
         let sdp = match via {
             Some(via) => answer.sdp.replace(&port, &via.port().to_string()),
@@ -32,7 +32,7 @@ async fn viewer(node: &Node, via: Option<SocketAddr>) -> Watcher {
 }
 
 /// A link with the given bandwidth, 20 ms of delay and a 500 ms queue.
-fn line(bits_per_s: u64) -> Weather {
+fn link(bits_per_s: u64) -> Weather {
     Weather {
         delay: Duration::from_millis(20),
         rate: Some(Rate {
@@ -44,85 +44,83 @@ fn line(bits_per_s: u64) -> Weather {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_viewer_climbs_and_its_decoder_notices_nothing() {
+async fn viewer_switches_up_without_discontinuities() {
     let mut nodes = nodes(&["east"]).await;
-    let seller = seller(&nodes[0]).await;
+    let publisher = publisher(&nodes[0]).await;
     nodes[0].up().await;
     for (name, _, _) in LAYERS {
         assert!(
-            seller.answer.contains(&format!("a=rid:{name} recv")),
+            publisher.answer.contains(&format!("a=rid:{name} recv")),
             "{}",
-            seller.answer
+            publisher.answer
         );
     }
     let viewer = viewer(&nodes[0], None).await;
-    let seen = viewer.until("the largest picture", |seen| seen.rows == 720).await;
+    let seen = viewer.until("the highest layer", |seen| seen.height == 720).await;
     // The bandwidth estimator reads scheduling delay as congestion, and may step down in between.
     assert!(seen.steps.starts_with(&[180, 360]), "{seen:?}");
     if timing::enforced() {
-        assert_eq!(seen.steps, [180, 360, 720], "step by step, as its way is tried");
+        assert_eq!(seen.steps, [180, 360, 720], "one layer per successful probe");
     }
-    let from = seen.pictures;
-    let seen = viewer.until("a while of it", |seen| seen.pictures >= from + 40).await;
-    assert!(seen.noticed.is_empty(), "{seen:?}");
+    let from = seen.frames;
+    let seen = viewer.until("40 more frames", |seen| seen.frames >= from + 40).await;
+    assert!(seen.discontinuities.is_empty(), "{seen:?}");
     assert_eq!(seen.missing, 0, "{seen:?}");
     viewer.stop().await;
-    seller.stop().await;
+    publisher.stop().await;
     nodes[0].stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_way_that_narrows_gets_less_and_more_again_when_it_widens() {
+async fn layer_follows_the_available_bandwidth() {
     let mut nodes = nodes(&["east"]).await;
-    let seller = seller(&nodes[0]).await;
+    let publisher = publisher(&nodes[0]).await;
     nodes[0].up().await;
-    let way = Proxy::start(nodes[0].media.udp_addr(), Weather::default(), line(8_000_000), 3)
+    let proxy = Proxy::start(nodes[0].media.udp_addr(), Weather::default(), link(8_000_000), 3)
         .await
         .unwrap();
-    let viewer = viewer(&nodes[0], Some(way.address)).await;
-    viewer.until("the largest picture", |seen| seen.rows == 720).await;
-    way.change(Weather::default(), line(900_000));
-    let seen = viewer.until("less", |seen| seen.rows < 720).await;
-    let from = seen.pictures;
-    let seen = viewer
-        .until("pictures that get through", |seen| seen.pictures >= from + 100)
-        .await;
-    assert!(seen.rows < 720, "it stays where it fits: {seen:?}");
-    way.change(Weather::default(), line(8_000_000));
-    viewer.until("the largest picture again", |seen| seen.rows == 720).await;
+    let viewer = viewer(&nodes[0], Some(proxy.address)).await;
+    viewer.until("the highest layer", |seen| seen.height == 720).await;
+    proxy.change(Weather::default(), link(900_000));
+    let seen = viewer.until("a lower layer", |seen| seen.height < 720).await;
+    let from = seen.frames;
+    let seen = viewer.until("100 more frames", |seen| seen.frames >= from + 100).await;
+    assert!(seen.height < 720, "it stays where it fits: {seen:?}");
+    proxy.change(Weather::default(), link(8_000_000));
+    viewer.until("the highest layer again", |seen| seen.height == 720).await;
     viewer.stop().await;
-    seller.stop().await;
+    publisher.stop().await;
     nodes[0].stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_viewer_gets_no_more_than_it_asks_for() {
+async fn layer_preference_caps_the_layer() {
     let mut nodes = nodes(&["east"]).await;
-    let seller = seller(&nodes[0]).await;
+    let publisher = publisher(&nodes[0]).await;
     nodes[0].up().await;
     let viewer = viewer(&nodes[0], None).await;
     let choose = |choice| nodes[0].media.choose(&viewer.session, choice).unwrap();
     choose(Choice::Rows(200));
-    let seen = viewer.until("the middle one", |seen| seen.rows == 360).await;
-    let from = seen.pictures;
+    let seen = viewer.until("the middle one", |seen| seen.height == 360).await;
+    let from = seen.frames;
     let seen = viewer
-        .until("three seconds of it", |seen| seen.pictures >= from + 60)
+        .until("three seconds of it", |seen| seen.frames >= from + 60)
         .await;
-    assert_eq!(seen.rows, 360, "{seen:?}");
+    assert_eq!(seen.height, 360, "{seen:?}");
     choose(Choice::Layer("q".into()));
-    viewer.until("the smallest", |seen| seen.rows == 180).await;
+    viewer.until("the smallest", |seen| seen.height == 180).await;
     choose(Choice::Best);
-    let seen = viewer.until("the largest", |seen| seen.rows == 720).await;
-    assert!(seen.noticed.is_empty(), "{seen:?}");
+    let seen = viewer.until("the largest", |seen| seen.height == 720).await;
+    assert!(seen.discontinuities.is_empty(), "{seen:?}");
     let stranger = nodes[0].media.choose("v-none", Choice::Best).expect_err("no session");
     assert_eq!(stranger.code(), "not_found");
     viewer.stop().await;
-    seller.stop().await;
+    publisher.stop().await;
     nodes[0].stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_with_too_much_to_send_takes_nobody_new() {
+async fn overloaded_node_refuses_new_viewers() {
     let options = Options {
         node: 1,
         region: "east".into(),
@@ -131,11 +129,11 @@ async fn a_node_with_too_much_to_send_takes_nobody_new() {
         ..Options::default()
     };
     let mut node = Node::start_as(options, Arc::new(TonicControl::plain())).await;
-    let seller = seller(&node).await;
+    let publisher = publisher(&node).await;
     node.up().await;
     let offer = Arc::new(OnceLock::new());
     let (media, kept) = (node.media.clone(), offer.clone());
-    let first = Watcher::start(async move |offer: String| {
+    let first = SimulcastViewer::start(async move |offer: String| {
         let answer = media.watch("lamp", Some(1), &offer).await.unwrap();
         kept.set(offer).unwrap();
         (answer.session, answer.sdp)
@@ -145,47 +143,48 @@ async fn a_node_with_too_much_to_send_takes_nobody_new() {
     let refused = async {
         let mut had = 0;
         loop {
-            had = first.until("one more", |seen| seen.pictures > had).await.pictures;
+            had = first.until("one more", |seen| seen.frames > had).await.frames;
             if let Err(error) = node.media.watch("lamp", Some(1), offer.get().unwrap()).await {
                 return error;
             }
         }
     };
     let refused = within("a refusal", refused).await;
-    assert!(matches!(refused, MediaError::Busy("lanes")), "{refused}");
-    let from = first.seen.borrow().pictures;
-    let seen = first
-        .until("the first goes on", |seen| seen.pictures >= from + 30)
-        .await;
-    assert!(seen.noticed.is_empty(), "{seen:?}");
+    assert!(
+        matches!(refused, MediaError::Busy("send workers are overloaded")),
+        "{refused}"
+    );
+    let from = first.seen.borrow().frames;
+    let seen = first.until("the first goes on", |seen| seen.frames >= from + 30).await;
+    assert!(seen.discontinuities.is_empty(), "{seen:?}");
     first.stop().await;
-    seller.stop().await;
+    publisher.stop().await;
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_layer_that_its_seller_gives_up_is_left() {
+async fn viewer_leaves_a_layer_that_the_publisher_pauses() {
     let mut nodes = nodes(&["east"]).await;
-    let seller = seller(&nodes[0]).await;
+    let publisher = publisher(&nodes[0]).await;
     nodes[0].up().await;
     let viewer = viewer(&nodes[0], None).await;
-    viewer.until("the largest picture", |seen| seen.rows == 720).await;
+    viewer.until("the highest layer", |seen| seen.height == 720).await;
     // A browser does this when its uplink cannot carry all layers.
-    seller.on[2].store(false, Ordering::Relaxed);
-    viewer.until("another", |seen| seen.rows < 720).await;
-    seller.on[2].store(true, Ordering::Relaxed);
-    viewer.until("the largest again", |seen| seen.rows == 720).await;
+    publisher.on[2].store(false, Ordering::Relaxed);
+    viewer.until("a lower layer", |seen| seen.height < 720).await;
+    publisher.on[2].store(true, Ordering::Relaxed);
+    viewer.until("the largest again", |seen| seen.height == 720).await;
     viewer.stop().await;
-    seller.stop().await;
+    publisher.stop().await;
     nodes[0].stop().await;
 }
 
 /// A relay has two viewers of the middle layer and one of the lowest. The trunk must carry one copy of each and not the
 /// third layer.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn between_nodes_goes_one_copy_of_each_layer_that_is_looked_at() {
+async fn trunk_carries_one_copy_of_each_watched_layer() {
     let mut nodes = nodes(&["east", "west"]).await;
-    let seller = seller(&nodes[0]).await;
+    let publisher = publisher(&nodes[0]).await;
     nodes[0].up().await;
     let viewers = [
         viewer(&nodes[1], None).await,
@@ -193,31 +192,31 @@ async fn between_nodes_goes_one_copy_of_each_layer_that_is_looked_at() {
         viewer(&nodes[1], None).await,
     ];
     for (viewer, layer) in viewers.iter().zip([1, 1, 0]) {
-        let (name, rows, _) = LAYERS[layer];
+        let (name, height, _) = LAYERS[layer];
         nodes[1]
             .media
             .choose(&viewer.session, Choice::Layer(name.into()))
             .unwrap();
-        viewer.until(name, |seen| seen.rows == rows).await;
+        viewer.until(name, |seen| seen.height == height).await;
     }
     // Let any switch away from a higher layer finish.
-    let pictures = |viewer: &Watcher| viewer.seen.borrow().pictures;
-    let from = pictures(&viewers[0]) + 40;
+    let frames = |viewer: &SimulcastViewer| viewer.seen.borrow().frames;
+    let from = frames(&viewers[0]) + 40;
     let [viewer, ..] = &viewers;
-    viewer.until("all at rest", |seen| seen.pictures >= from).await;
+    viewer.until("the layers to settle", |seen| seen.frames >= from).await;
     let came = || nodes[1].media.stats()[0].packets;
-    let (before, from) = (came(), pictures(viewer));
-    viewer.until("five groups", |seen| seen.pictures >= from + 100).await;
+    let (before, from) = (came(), frames(viewer));
+    viewer.until("five GOPs", |seen| seen.frames >= from + 100).await;
     let (came, needed) = ((came() - before) as f64, packets(0, 100) + packets(1, 100));
     let copies = came / needed as f64;
     // The two counts are taken at different points of the path, and under load more is in flight between them.
     let tolerance = if timing::enforced() { 0.05 } else { 0.2 };
     assert!(
         (copies - 1.0).abs() <= tolerance,
-        "{copies:.3} copies of what is looked at: {came} packets, {needed} needed"
+        "{copies:.3} copies of the watched layers: {came} packets, {needed} needed"
     );
     nodes[1].media.choose(&viewer.session, Choice::Best).unwrap();
-    viewer.until("the largest", |seen| seen.rows == 720).await;
+    viewer.until("the largest", |seen| seen.height == 720).await;
     for viewer in viewers {
         viewer.stop().await;
     }
@@ -228,7 +227,7 @@ async fn between_nodes_goes_one_copy_of_each_layer_that_is_looked_at() {
         }
     };
     within("the subscription to end", forgotten).await;
-    seller.stop().await;
+    publisher.stop().await;
     for node in &nodes {
         node.stop().await;
     }

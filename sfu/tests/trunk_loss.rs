@@ -1,6 +1,6 @@
 //! Loss recovery on a trunk with 2% loss in both directions and a round trip of 80 ms or 180 ms.
 
-use crate::support::{Node, acquaint, until};
+use crate::support::{Node, connect_peers, until};
 use async_trait::async_trait;
 use emulator::{Counts, Proxy, Weather};
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
@@ -16,16 +16,16 @@ const SEED: u64 = 5;
 /// Concurrent streams, each of about 100 packets a second.
 const AUCTIONS: usize = 8;
 /// Frames that each viewer waits for.
-const PICTURES: u64 = 200;
+const FRAMES: u64 = 200;
 
 /// Substitutes proxy addresses for the trunk addresses, one for each direction.
-struct Line {
+struct Link {
     inner: TonicControl,
     ends: watch::Receiver<Option<(SocketAddr, SocketAddr)>>,
 }
 
 #[async_trait]
-impl RelayControl for Line {
+impl RelayControl for Link {
     async fn subscribe(&self, peer: &Peer, mut request: SubscribeRequest) -> Result<SubscribeReply, ControlError> {
         let ends = *self.ends.borrow();
         if let Some((down, _)) = ends {
@@ -49,7 +49,7 @@ async fn proxy(target: SocketAddr, weather: Weather, seed: u64) -> Proxy {
 
 /// Packet counts of one run.
 #[derive(Debug)]
-struct Judged {
+struct LossStats {
     packets: u64,
     /// Lost after all retries.
     lost: u64,
@@ -66,19 +66,19 @@ fn packets_per_loss() -> u64 {
 }
 
 /// Streams to viewers at a relay over a trunk with the given impairments.
-async fn watched_over(weather: Weather) -> Judged {
+async fn stream_over(weather: Weather) -> LossStats {
     let (name, named) = watch::channel(None);
-    let line = Line {
+    let link = Link {
         inner: TonicControl::plain(),
         ends: named,
     };
     let origin = Node::start(1, "east", watch::channel(None).1).await;
-    let relay = Node::start_with(2, "west", Arc::new(line)).await;
+    let relay = Node::start_with(2, "west", Arc::new(link)).await;
     let down = proxy(relay.media.trunk_addr(), weather, SEED).await;
     let up = proxy(origin.media.trunk_addr(), weather, SEED + 1).await;
     name.send_replace(Some((down.address, up.address)));
     let nodes = [origin, relay];
-    acquaint(&nodes);
+    connect_peers(&nodes);
     let [mut origin, relay] = nodes;
     let auctions: Vec<String> = (0..AUCTIONS).map(|n| format!("lamp-{n}")).collect();
     let mut publishers = Vec::new();
@@ -88,10 +88,10 @@ async fn watched_over(weather: Weather) -> Judged {
     }
     let viewers: Vec<_> = auctions.iter().map(|auction| relay.view(auction, 1)).collect();
     for viewer in &viewers {
-        until(viewer, "the pictures", |seen| seen.frames >= PICTURES).await;
+        until(viewer, "enough frames", |seen| seen.frames >= FRAMES).await;
     }
     let stats = relay.media.stats();
-    let judged = Judged {
+    let result = LossStats {
         packets: stats.iter().map(|s| s.packets).sum(),
         lost: stats.iter().map(|s| s.lost).sum(),
         mended: stats.iter().map(|s| s.mended).sum(),
@@ -106,45 +106,48 @@ async fn watched_over(weather: Weather) -> Judged {
     }
     relay.stop().await;
     origin.stop().await;
-    eprintln!("{judged:?}");
-    let Judged { packets, down, up, .. } = &judged;
-    assert!(*packets >= 4_000, "seed {SEED}: too few packets to judge: {judged:?}");
+    eprintln!("{result:?}");
+    let LossStats { packets, down, up, .. } = &result;
+    assert!(
+        *packets >= 4_000,
+        "seed {SEED}: too few packets for a result: {result:?}"
+    );
     assert!(
         down.lost * 100 >= down.offered && up.lost > 0,
-        "seed {SEED}: the line is bad: {judged:?}"
+        "seed {SEED}: the link dropped too few packets: {result:?}"
     );
-    judged
+    result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_bad_line_between_two_nodes_costs_next_to_nothing() {
-    let judged = watched_over(Weather {
+async fn nacks_repair_a_lossy_trunk() {
+    let result = stream_over(Weather {
         loss_ppm: 20_000,
         delay: Duration::from_millis(40),
         ..Weather::default()
     })
     .await;
     assert!(
-        judged.lost * packets_per_loss() <= judged.packets,
-        "seed {SEED}: too many never came: {judged:?}"
+        result.lost * packets_per_loss() <= result.packets,
+        "seed {SEED}: too many packets were lost: {result:?}"
     );
     // FEC is switched on by the measured round-trip time, which includes scheduling delay.
     if timing::enforced() {
-        assert_eq!(judged.mended, 0, "so short a way needs no parities");
+        assert_eq!(result.mended, 0, "a short link needs no FEC");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn over_a_long_bad_line_most_of_what_is_lost_is_there_without_asking() {
-    let judged = watched_over(Weather {
+async fn fec_recovers_most_loss_on_a_long_trunk() {
+    let result = stream_over(Weather {
         loss_ppm: 20_000,
         delay: Duration::from_millis(90),
         ..Weather::default()
     })
     .await;
     assert!(
-        judged.lost * packets_per_loss() <= judged.packets,
-        "seed {SEED}: too many never came: {judged:?}"
+        result.lost * packets_per_loss() <= result.packets,
+        "seed {SEED}: too many packets were lost: {result:?}"
     );
-    assert!(judged.mended * 2 >= judged.down.lost, "seed {SEED}: {judged:?}");
+    assert!(result.mended * 2 >= result.down.lost, "seed {SEED}: {result:?}");
 }

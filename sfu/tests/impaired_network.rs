@@ -1,6 +1,6 @@
 //! Viewers receive every frame despite burst loss, jitter, reordering and duplication in both directions.
 
-use crate::support::{Direct, Node, nodes, until};
+use crate::support::{DirectSignal, Node, nodes, until};
 use client::media::{OnPicture, Viewer, ViewerOptions};
 use emulator::{Burst, Proxy, Weather};
 use std::collections::HashSet;
@@ -12,9 +12,9 @@ const SEED: u64 = 17;
 /// Viewers that share the link.
 const VIEWERS: usize = 6;
 /// Frames that each viewer waits for.
-const PICTURES: u64 = 160;
+const FRAMES: u64 = 160;
 
-const WEATHER: Weather = Weather {
+const IMPAIRMENTS: Weather = Weather {
     loss_ppm: 0,
     // One datagram in 200 starts a burst, which drops about three.
     burst: Some(Burst {
@@ -31,54 +31,57 @@ const WEATHER: Weather = Weather {
 };
 
 /// Picture ids of the completed frames.
-type Whole = Arc<Mutex<HashSet<u16>>>;
+type CompletedFrames = Arc<Mutex<HashSet<u16>>>;
 
-fn viewer(node: &Node, line: &Proxy) -> (Viewer, Whole) {
-    let whole = Whole::default();
-    let told = whole.clone();
+fn viewer(node: &Node, link: &Proxy) -> (Viewer, CompletedFrames) {
+    let completed = CompletedFrames::default();
+    let recorded = completed.clone();
     let options = ViewerOptions {
         on_picture: Some(OnPicture::new(move |picture| {
-            told.lock().unwrap().insert(picture.number.expect("our seller counts"));
+            recorded
+                .lock()
+                .unwrap()
+                .insert(picture.number.expect("the test publisher sends picture ids"));
         })),
         ..ViewerOptions::default()
     };
-    let signal = Direct {
-        via: Some(line.address),
+    let signal = DirectSignal {
+        via: Some(link.address),
         ..node.whep("lamp", 1)
     };
-    (Viewer::start(options, Arc::new(signal)), whole)
+    (Viewer::start(options, Arc::new(signal)), completed)
 }
 
 /// Whether the 15-bit picture ids are contiguous.
-fn is_unbroken(whole: &HashSet<u16>) -> bool {
-    let is_last = |number: &&u16| !whole.contains(&(number.wrapping_add(1) & 0x7fff));
-    whole.iter().filter(is_last).count() == 1
+fn is_contiguous(completed: &HashSet<u16>) -> bool {
+    let is_last = |number: &&u16| !completed.contains(&(number.wrapping_add(1) & 0x7fff));
+    completed.iter().filter(is_last).count() == 1
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_picture_becomes_whole_in_bad_weather() {
+async fn every_frame_completes_on_an_impaired_network() {
     let mut nodes = nodes(&["east"]).await;
     let publisher = nodes[0].publish("lamp");
     nodes[0].up().await;
-    let line = Proxy::start(nodes[0].media.udp_addr(), WEATHER, WEATHER, SEED)
+    let link = Proxy::start(nodes[0].media.udp_addr(), IMPAIRMENTS, IMPAIRMENTS, SEED)
         .await
         .unwrap();
     eprintln!("seed {SEED}");
-    let viewers: Vec<_> = (0..VIEWERS).map(|_| viewer(&nodes[0], &line)).collect();
-    for (viewer, whole) in &viewers {
+    let viewers: Vec<_> = (0..VIEWERS).map(|_| viewer(&nodes[0], &link)).collect();
+    for (viewer, completed) in &viewers {
         // A missing packet may still be retransmitted, so wait for a moment with none missing.
-        let seen = until(viewer, "pictures without a hole", |seen| {
-            seen.frames >= PICTURES && seen.missing == 0 && is_unbroken(&whole.lock().unwrap())
+        let seen = until(viewer, "contiguous frames", |seen| {
+            seen.frames >= FRAMES && seen.missing == 0 && is_contiguous(&completed.lock().unwrap())
         })
         .await;
         assert_eq!(seen.connections, 1, "seed {SEED}: {seen:?}");
     }
-    let seen = line.seen();
-    eprintln!("the line: {seen:?}");
+    let seen = link.seen();
+    eprintln!("link: {seen:?}");
     let back = seen.back;
     assert!(
         back.lost >= 10 && back.doubled >= 10 && back.held_back >= 10,
-        "seed {SEED}: the weather is bad: {seen:?}"
+        "seed {SEED}: the link impaired too few packets: {seen:?}"
     );
     for (viewer, _) in viewers {
         viewer.stop().await;

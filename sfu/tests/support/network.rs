@@ -3,7 +3,7 @@
 //!
 //! A killed node behaves like a machine that lost power: its packets and calls vanish without an error.
 
-use super::{Direct, Node, port_of};
+use super::{DirectSignal, Node, port_of};
 use async_trait::async_trait;
 use client::media::{MediaClientError, Signal};
 use emulator::{Heading, Proxy, Weather};
@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 /// Size of a trunk keyframe request, which no other frame shares.
-const KEYFRAME_ASK: usize = 42;
+const KEYFRAME_REQUEST_LEN: usize = 42;
 /// Longer trunk datagrams carry video. The test audio is silence and stays below this size.
 const MEDIA_MIN: usize = 100;
 
@@ -35,40 +35,40 @@ pub struct Flow {
     pub bytes: AtomicU64,
 }
 
-struct Line {
+struct Link {
     down: Proxy,
     up: Proxy,
     flow: Arc<Flow>,
 }
 
 /// All links of a test cluster, by (child, parent).
-pub struct Lines {
+pub struct Network {
     weather: fn(u64, u64) -> Weather,
-    lines: tokio::sync::Mutex<HashMap<(u64, u64), Line>>,
-    keyframe_asks: Arc<AtomicU64>,
+    links: tokio::sync::Mutex<HashMap<(u64, u64), Link>>,
+    keyframe_requests: Arc<AtomicU64>,
     dead: watch::Sender<BTreeSet<u64>>,
     /// Nodes whose outgoing media is dropped.
     muted: Mutex<BTreeSet<u64>>,
 }
 
-impl Lines {
+impl Network {
     /// `weather` gives the one-way impairments from one node to another.
-    pub fn new(weather: fn(u64, u64) -> Weather) -> Arc<Lines> {
-        Arc::new(Lines {
+    pub fn new(weather: fn(u64, u64) -> Weather) -> Arc<Network> {
+        Arc::new(Network {
             weather,
-            lines: tokio::sync::Mutex::default(),
-            keyframe_asks: Arc::default(),
+            links: tokio::sync::Mutex::default(),
+            keyframe_requests: Arc::default(),
             dead: watch::channel(BTreeSet::new()).0,
             muted: Mutex::default(),
         })
     }
 
     /// Starts a node that reaches its peers over these links.
-    pub async fn node(self: &Arc<Lines>, id: u64, region: &str) -> Node {
-        let control = Arc::new(OnLines {
+    pub async fn node(self: &Arc<Network>, id: u64, region: &str) -> Node {
+        let control = Arc::new(NetworkControl {
             me: id,
             inner: TonicControl::plain(),
-            lines: self.clone(),
+            network: self.clone(),
         });
         let options = Options {
             node: id,
@@ -82,10 +82,10 @@ impl Lines {
     /// Cuts a node off in both directions.
     pub async fn kill(&self, node: u64) {
         self.dead.send_if_modified(|dead| dead.insert(node));
-        for ((child, parent), line) in self.lines.lock().await.iter() {
+        for ((child, parent), link) in self.links.lock().await.iter() {
             if [*child, *parent].contains(&node) {
-                line.down.change(dead(), dead());
-                line.up.change(dead(), dead());
+                link.down.change(dead(), dead());
+                link.up.change(dead(), dead());
             }
         }
     }
@@ -96,29 +96,29 @@ impl Lines {
     }
 
     /// Keyframe requests on all trunks so far.
-    pub fn keyframe_asks(&self) -> u64 {
-        self.keyframe_asks.load(Ordering::Relaxed)
+    pub fn keyframe_requests(&self) -> u64 {
+        self.keyframe_requests.load(Ordering::Relaxed)
     }
 
     /// Datagrams and bytes of video that the `from` nodes sent to the `to` nodes.
     pub async fn media(&self, from: &[u64], to: &[u64]) -> (u64, u64) {
-        let lines = self.lines.lock().await;
-        let between = lines.iter().filter(|((c, p), _)| from.contains(p) && to.contains(c));
-        between.fold((0, 0), |(datagrams, bytes), (_, line)| {
+        let links = self.links.lock().await;
+        let between = links.iter().filter(|((c, p), _)| from.contains(p) && to.contains(c));
+        between.fold((0, 0), |(datagrams, bytes), (_, link)| {
             (
-                datagrams + line.flow.datagrams.load(Ordering::Relaxed),
-                bytes + line.flow.bytes.load(Ordering::Relaxed),
+                datagrams + link.flow.datagrams.load(Ordering::Relaxed),
+                bytes + link.flow.bytes.load(Ordering::Relaxed),
             )
         })
     }
 
     /// The proxy addresses that the parent and the child use in place of each other's trunk address.
     async fn ends(&self, child: (u64, SocketAddr), parent: (u64, SocketAddr)) -> (SocketAddr, SocketAddr) {
-        let mut lines = self.lines.lock().await;
-        if let Some(line) = lines.get(&(child.0, parent.0)) {
-            return (line.down.address, line.up.address);
+        let mut links = self.links.lock().await;
+        if let Some(link) = links.get(&(child.0, parent.0)) {
+            return (link.down.address, link.up.address);
         }
-        let (flow, asks) = (Arc::<Flow>::default(), self.keyframe_asks.clone());
+        let (flow, requests) = (Arc::<Flow>::default(), self.keyframe_requests.clone());
         let counted = flow.clone();
         let down = move |_: Heading, bytes: &[u8]| {
             if bytes.len() > MEDIA_MIN {
@@ -127,7 +127,7 @@ impl Lines {
             }
         };
         let up = move |_: Heading, bytes: &[u8]| {
-            asks.fetch_add(u64::from(bytes.len() == KEYFRAME_ASK), Ordering::Relaxed);
+            requests.fetch_add(u64::from(bytes.len() == KEYFRAME_REQUEST_LEN), Ordering::Relaxed);
         };
         let there = match self.muted.lock().unwrap().contains(&parent.0) {
             true => dead(),
@@ -137,13 +137,13 @@ impl Lines {
         let seed = child.0 << 32 | parent.0;
         let down = Proxy::start_seen_by(child.1, (there, there), seed, Arc::new(down));
         let up = Proxy::start_seen_by(parent.1, (back, back), !seed, Arc::new(up));
-        let line = Line {
+        let link = Link {
             down: down.await.expect("a line"),
             up: up.await.expect("a line"),
             flow,
         };
-        let ends = (line.down.address, line.up.address);
-        lines.insert((child.0, parent.0), line);
+        let ends = (link.down.address, link.up.address);
+        links.insert((child.0, parent.0), link);
         ends
     }
 
@@ -155,24 +155,24 @@ impl Lines {
 }
 
 /// A `RelayControl` that routes trunks over the emulated links.
-struct OnLines {
+struct NetworkControl {
     me: u64,
     inner: TonicControl,
-    lines: Arc<Lines>,
+    network: Arc<Network>,
 }
 
 #[async_trait]
-impl RelayControl for OnLines {
+impl RelayControl for NetworkControl {
     async fn subscribe(&self, peer: &Peer, mut request: SubscribeRequest) -> Result<SubscribeReply, ControlError> {
-        let patience = Duration::from_millis(u64::from(request.lease_ms));
+        let timeout = Duration::from_millis(u64::from(request.lease_ms));
         let child = (self.me, request.trunk.parse().expect("an address"));
-        let (down, up) = self.lines.ends(child, (peer.node, peer.trunk)).await;
+        let (down, up) = self.network.ends(child, (peer.node, peer.trunk)).await;
         request.trunk = down.to_string();
         tokio::select! {
             biased;
-            () = self.lines.cut(self.me, peer.node) => {
+            () = self.network.cut(self.me, peer.node) => {
                 // A call to a dead machine times out instead of being refused.
-                tokio::time::sleep(patience).await;
+                tokio::time::sleep(timeout).await;
                 Err(ControlError::Unreachable(peer.node, "no answer".into()))
             }
             reply = self.inner.subscribe(peer, request) => {
@@ -186,7 +186,7 @@ impl RelayControl for OnLines {
     async fn unsubscribe(&self, peer: &Peer, request: UnsubscribeRequest) -> Result<(), ControlError> {
         tokio::select! {
             biased;
-            () = self.lines.cut(self.me, peer.node) => Err(ControlError::Unreachable(peer.node, "no answer".into())),
+            () = self.network.cut(self.me, peer.node) => Err(ControlError::Unreachable(peer.node, "no answer".into())),
             done = self.inner.unsubscribe(peer, request) => done,
         }
     }
@@ -194,7 +194,7 @@ impl RelayControl for OnLines {
 
 /// A captured RTP or RTCP header, which SRTP does not encrypt.
 #[derive(Clone, Copy, Debug)]
-pub struct Heard {
+pub struct CapturedPacket {
     pub at: Instant,
     /// Whether the packet travelled towards the node.
     pub to_node: bool,
@@ -205,10 +205,10 @@ pub struct Heard {
     pub length: usize,
 }
 
-impl Heard {
-    fn read(heading: Heading, bytes: &[u8]) -> Option<Heard> {
+impl CapturedPacket {
+    fn read(heading: Heading, bytes: &[u8]) -> Option<CapturedPacket> {
         let head: &[u8; 12] = bytes.first_chunk().filter(|head| (128..192).contains(&head[0]))?;
-        Some(Heard {
+        Some(CapturedPacket {
             at: Instant::now(),
             to_node: heading == Heading::There,
             head: [head[0], head[1]],
@@ -223,41 +223,41 @@ impl Heard {
     }
 
     /// Whether this is a PLI: payload-specific feedback of format 1.
-    pub fn asks_keyframe(&self) -> bool {
+    pub fn is_pli(&self) -> bool {
         self.head[0] & 31 == 1 && self.head[1] == 206
     }
 }
 
 /// Signaling that routes a session's media through a capturing proxy.
-pub struct Tapped {
-    inner: Direct,
-    heard: Arc<Mutex<Vec<Heard>>>,
-    wires: Mutex<Vec<Proxy>>,
+pub struct CapturingSignal {
+    inner: DirectSignal,
+    capture: Arc<Mutex<Vec<CapturedPacket>>>,
+    proxies: Mutex<Vec<Proxy>>,
 }
 
-impl Tapped {
-    pub fn new(inner: Direct) -> Tapped {
-        Tapped {
+impl CapturingSignal {
+    pub fn new(inner: DirectSignal) -> CapturingSignal {
+        CapturingSignal {
             inner,
-            heard: Arc::default(),
-            wires: Mutex::default(),
+            capture: Arc::default(),
+            proxies: Mutex::default(),
         }
     }
 
     /// Drops all further packets, as if the node had died.
     pub fn cut(&self) {
-        let wires = self.wires.lock().unwrap();
-        wires.iter().for_each(|wire| wire.change(dead(), dead()));
+        let proxies = self.proxies.lock().unwrap();
+        proxies.iter().for_each(|proxy| proxy.change(dead(), dead()));
     }
 
     /// The live packet capture.
-    pub fn heard(&self) -> Arc<Mutex<Vec<Heard>>> {
-        self.heard.clone()
+    pub fn capture(&self) -> Arc<Mutex<Vec<CapturedPacket>>> {
+        self.capture.clone()
     }
 }
 
 #[async_trait]
-impl Signal for Tapped {
+impl Signal for CapturingSignal {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
         // Strip the candidates so that the node cannot bypass the proxy.
         let sdp = sdp.lines().filter(|line| !line.starts_with("a=candidate"));
@@ -267,13 +267,14 @@ impl Signal for Tapped {
             .await?;
         let port = port_of(&answer);
         let target = SocketAddr::new(self.inner.media.udp_addr().ip(), port);
-        let heard = self.heard.clone();
-        let witness = move |heading, bytes: &[u8]| heard.lock().unwrap().extend(Heard::read(heading, bytes));
+        let capture = self.capture.clone();
+        let observer =
+            move |heading, bytes: &[u8]| capture.lock().unwrap().extend(CapturedPacket::read(heading, bytes));
         let clear = Weather::default();
-        let wire = Proxy::start_seen_by(target, (clear, clear), 0, Arc::new(witness)).await;
-        let wire = wire.expect("a wire");
-        let answer = answer.replace(&port.to_string(), &wire.address.port().to_string());
-        self.wires.lock().unwrap().push(wire);
+        let proxy = Proxy::start_seen_by(target, (clear, clear), 0, Arc::new(observer)).await;
+        let proxy = proxy.expect("a wire");
+        let answer = answer.replace(&port.to_string(), &proxy.address.port().to_string());
+        self.proxies.lock().unwrap().push(proxy);
         Ok((answer, session))
     }
 

@@ -9,7 +9,7 @@
 
 #![allow(clippy::print_stdout)]
 
-use crate::support::{PATIENCE, is_media, more_frames, nodes, until};
+use crate::support::{TIMEOUT, is_media, more_frames, nodes, until};
 use bytes::Bytes;
 use client::media::CLIP;
 use client::media::ivf::Clip;
@@ -26,15 +26,15 @@ use str0m::net::{Protocol, Receive};
 use str0m::{Candidate, Event, Input, Output, Rtc, RtcConfig};
 
 /// A str0m peer with its socket and a filter that drops incoming datagrams.
-struct Other {
+struct Str0mPeer {
     rtc: Rtc,
     socket: UdpSocket,
     mid: Mid,
-    loses: Box<dyn FnMut(&[u8]) -> bool + Send>,
+    drops: Box<dyn FnMut(&[u8]) -> bool + Send>,
 }
 
-impl Other {
-    fn offer(direction: Direction) -> (Other, String, SdpPendingOffer) {
+impl Str0mPeer {
+    fn offer(direction: Direction) -> (Str0mPeer, String, SdpPendingOffer) {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         // A new viewer receives a whole GOP at once, so the reorder buffer must hold it while an early gap is repaired.
         let config = RtcConfig::new().set_reordering_size_video(500);
@@ -43,14 +43,14 @@ impl Other {
         let mut change = rtc.sdp_api();
         let mid = change.add_media(MediaKind::Video, direction, None, None, None);
         let (offer, pending) = change.apply().unwrap();
-        let loses = Box::new(|_: &[u8]| false);
-        let other = Other {
+        let drops = Box::new(|_: &[u8]| false);
+        let peer = Str0mPeer {
             rtc,
             socket,
             mid,
-            loses,
+            drops,
         };
-        (other, offer.to_sdp_string(), pending)
+        (peer, offer.to_sdp_string(), pending)
     }
 
     fn accept(&mut self, pending: SdpPendingOffer, answer: &str) {
@@ -59,7 +59,7 @@ impl Other {
     }
 
     /// Restarts ICE from a new address. `patch` sends the fragment to the node and returns its response.
-    fn moves(&mut self, answer: &str, patch: impl FnOnce(&str) -> String) {
+    fn restart_ice(&mut self, answer: &str, patch: impl FnOnce(&str) -> String) {
         let mut change = self.rtc.sdp_api();
         change.ice_restart(false);
         let (offer, pending) = change.apply().unwrap();
@@ -92,7 +92,7 @@ impl Other {
             let wait = due.saturating_duration_since(now).max(Duration::from_millis(1));
             self.socket.set_read_timeout(Some(wait)).unwrap();
             match self.socket.recv_from(&mut buffer) {
-                Ok((length, _)) if (self.loses)(&buffer[..length]) => {}
+                Ok((length, _)) if (self.drops)(&buffer[..length]) => {}
                 Ok((length, source)) => {
                     let here = self.socket.local_addr().unwrap();
                     let received = Receive::new(Protocol::Udp, source, here, &buffer[..length]).unwrap();
@@ -115,65 +115,65 @@ fn credentials(sdp: &str) -> [String; 2] {
 /// The media and RTX SSRCs of an answer.
 fn streams(answer: &str) -> (u32, u32) {
     let group = answer.lines().find_map(|line| line.strip_prefix("a=ssrc-group:FID "));
-    let (first, again) = group.unwrap().split_once(' ').unwrap();
-    (first.parse().unwrap(), again.parse().unwrap())
+    let (first, rtx) = group.unwrap().split_once(' ').unwrap();
+    (first.parse().unwrap(), rtx.parse().unwrap())
 }
 
 /// Receives `frames` complete frames. Returns the numbers of dropped and retransmitted packets.
-fn watch(mut other: Other, (first, again): (u32, u32), frames: usize) -> (usize, usize) {
+fn watch(mut peer: Str0mPeer, (first, rtx): (u32, u32), frames: usize) -> (usize, usize) {
     let (told, counted) = std::sync::mpsc::channel();
     let mut sent = 0;
-    other.loses = Box::new(move |bytes| {
+    peer.drops = Box::new(move |bytes| {
         let ssrc = is_media(bytes).then(|| u32::from_be_bytes([bytes[8], bytes[9], bytes[10], bytes[11]]));
         sent += u32::from(ssrc == Some(first));
         let lost = ssrc == Some(first) && sent.is_multiple_of(10);
-        if lost || ssrc == Some(again) {
+        if lost || ssrc == Some(rtx) {
             told.send((lost, u16::from_be_bytes([bytes[2], bytes[3]]))).unwrap();
         }
         lost
     });
-    let (until, mut whole) = (Instant::now() + PATIENCE, 0);
-    while whole < frames {
-        let event = other.next(until).expect("pictures go on");
-        if let Event::MediaData(picture) = event {
-            assert!(picture.contiguous, "picture {whole} follows a hole");
-            assert_eq!(picture.params.spec().codec, Codec::Vp8);
-            whole += 1;
+    let (until, mut complete) = (Instant::now() + TIMEOUT, 0);
+    while complete < frames {
+        let event = peer.next(until).expect("frames keep arriving");
+        if let Event::MediaData(frame) = event {
+            assert!(frame.contiguous, "frame {complete} follows a gap");
+            assert_eq!(frame.params.spec().codec, Codec::Vp8);
+            complete += 1;
         }
     }
-    drop(other);
+    drop(peer);
     let (lost, resent): (HashSet<_>, HashSet<_>) = counted.iter().partition(|(lost, _)| *lost);
     (lost.len(), resent.len())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_another_viewer_loses_it_gets_again() {
+async fn str0m_viewer_recovers_loss_by_rtx() {
     let mut nodes = nodes(&["east"]).await;
     let publisher = nodes[0].publish("lamp");
     nodes[0].up().await;
-    let (mut other, offer, pending) = Other::offer(Direction::RecvOnly);
+    let (mut peer, offer, pending) = Str0mPeer::offer(Direction::RecvOnly);
     let answer = nodes[0].media.watch("lamp", Some(1), &offer).await.unwrap();
-    other.accept(pending, &answer.sdp);
+    peer.accept(pending, &answer.sdp);
     let streams = streams(&answer.sdp);
-    let watching = tokio::task::spawn_blocking(move || watch(other, streams, 120));
+    let watching = tokio::task::spawn_blocking(move || watch(peer, streams, 120));
     let (lost, resent) = watching.await.unwrap();
-    println!("{lost} packets lost, {resent} came again");
-    assert!(lost >= 10 && resent >= lost - 2, "{lost} lost, {resent} came again");
+    println!("{lost} packets lost, {resent} retransmitted");
+    assert!(lost >= 10 && resent >= lost - 2, "{lost} lost, {resent} retransmitted");
     publisher.stop().await;
     nodes[0].stop().await;
 }
 
 /// Publishes the clip at 20 fps until `stop` is set. `before` runs before each frame.
-fn publish(mut other: Other, stop: &AtomicBool, before: impl Fn(u32, &mut Other)) {
+fn publish(mut peer: Str0mPeer, stop: &AtomicBool, before: impl Fn(u32, &mut Str0mPeer)) {
     let clip = Clip::parse(&Bytes::from_static(CLIP)).unwrap();
     let (start, mut sent) = (Instant::now(), 0);
     while !stop.load(Ordering::Relaxed) {
-        before(sent, &mut other);
+        before(sent, &mut peer);
         let due = start + Duration::from_millis(50) * sent;
-        while other.next(due).is_some() {}
+        while peer.next(due).is_some() {}
         let frame = clip.frames[sent as usize % clip.frames.len()].to_vec();
         let time = MediaTime::from_90khz(u64::from(sent) * 4_500);
-        let writer = other.rtc.writer(other.mid).unwrap();
+        let writer = peer.rtc.writer(peer.mid).unwrap();
         let format = writer.payload_params().find(|format| format.spec().codec == Codec::Vp8);
         let payload_type = format.unwrap().pt();
         writer.write(payload_type, due, time, frame).unwrap();
@@ -182,14 +182,14 @@ fn publish(mut other: Other, stop: &AtomicBool, before: impl Fn(u32, &mut Other)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn another_publisher_is_seen() {
+async fn str0m_publisher_reaches_a_viewer() {
     let mut nodes = nodes(&["east"]).await;
-    let (mut other, offer, pending) = Other::offer(Direction::SendOnly);
+    let (mut peer, offer, pending) = Str0mPeer::offer(Direction::SendOnly);
     let answer = nodes[0].media.publish("lamp", &offer).await.unwrap();
-    other.accept(pending, &answer.sdp);
+    peer.accept(pending, &answer.sdp);
     let stop = Arc::new(AtomicBool::new(false));
     let told = stop.clone();
-    let publishing = tokio::task::spawn_blocking(move || publish(other, &told, |_, _| {}));
+    let publishing = tokio::task::spawn_blocking(move || publish(peer, &told, |_, _| {}));
     nodes[0].up().await;
     let viewer = nodes[0].view("lamp", 1);
     let seen = more_frames(&viewer, 60).await;
@@ -203,25 +203,25 @@ async fn another_publisher_is_seen() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_publisher_that_moves_keeps_its_stream() {
     let mut nodes = nodes(&["east"]).await;
-    let (mut other, offer, pending) = Other::offer(Direction::SendOnly);
+    let (mut peer, offer, pending) = Str0mPeer::offer(Direction::SendOnly);
     let answer = nodes[0].media.publish("lamp", &offer).await.unwrap();
-    other.accept(pending, &answer.sdp);
+    peer.accept(pending, &answer.sdp);
     let (stop, moved) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
     let (told, tells, media) = (stop.clone(), moved.clone(), nodes[0].media.clone());
     let runtime = tokio::runtime::Handle::current();
-    let moves = move |picture, other: &mut Other| {
-        if picture == 40 {
-            other.moves(&answer.sdp, |fragment| {
+    let moves = move |frame, peer: &mut Str0mPeer| {
+        if frame == 40 {
+            peer.restart_ice(&answer.sdp, |fragment| {
                 let told = runtime.block_on(media.patch(&answer.session, fragment));
                 told.unwrap().expect("a restart is answered")
             });
             tells.store(true, Ordering::Relaxed);
         }
     };
-    let publishing = tokio::task::spawn_blocking(move || publish(other, &told, moves));
+    let publishing = tokio::task::spawn_blocking(move || publish(peer, &told, moves));
     nodes[0].up().await;
     let viewer = nodes[0].view("lamp", 1);
-    until(&viewer, "pictures from the other address", |_| {
+    until(&viewer, "frames from the new address", |_| {
         moved.load(Ordering::Relaxed)
     })
     .await;

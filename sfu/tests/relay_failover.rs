@@ -5,8 +5,8 @@
 //!                               '= = = = = = = = => standby (west) - -^
 //! ```
 
-use crate::support::lines::{Heard, Lines, Tapped};
-use crate::support::{Node, acquaint, more_frames, until, within};
+use crate::support::network::{CapturedPacket, CapturingSignal, Network};
+use crate::support::{Node, connect_peers, more_frames, until, within};
 use async_trait::async_trait;
 use client::media::{MediaClientError, OnPicture, Publisher, PublisherOptions, Signal, Viewer, ViewerOptions};
 use emulator::Weather;
@@ -25,10 +25,10 @@ const TRUNK: u64 = 54;
 const SRTP: u64 = 16;
 const WEST: [u64; 3] = [2, 3, 4];
 
-type Log = Arc<Mutex<Vec<Heard>>>;
+type Log = Arc<Mutex<Vec<CapturedPacket>>>;
 
 /// Links between node 1 in the east and the three western nodes have 40 ms of delay.
-fn far(from: u64, to: u64) -> Weather {
+fn impairments(from: u64, to: u64) -> Weather {
     let delay = if (from == 1) == (to == 1) { 0 } else { 40 };
     Weather {
         delay: Duration::from_millis(delay),
@@ -37,26 +37,26 @@ fn far(from: u64, to: u64) -> Weather {
 }
 
 /// Four nodes, with a publisher at node 1.
-struct World {
-    lines: Arc<Lines>,
+struct Cluster {
+    network: Arc<Network>,
     nodes: Vec<Node>,
-    seller: Publisher,
+    publisher: Publisher,
     uplink: Log,
     /// The western nodes in the auction's rank order.
     west: Vec<u64>,
 }
 
-impl World {
-    async fn start() -> World {
-        let lines = Lines::new(far);
-        let mut nodes = vec![lines.node(1, "east").await];
+impl Cluster {
+    async fn start() -> Cluster {
+        let network = Network::new(impairments);
+        let mut nodes = vec![network.node(1, "east").await];
         for node in WEST {
-            nodes.push(lines.node(node, "west").await);
+            nodes.push(network.node(node, "west").await);
         }
-        acquaint(&nodes);
-        let signal = Tapped::new(nodes[0].whip("lamp"));
-        let uplink = signal.heard();
-        let seller = Publisher::start(PublisherOptions::default(), Arc::new(signal)).unwrap();
+        connect_peers(&nodes);
+        let signal = CapturingSignal::new(nodes[0].whip("lamp"));
+        let uplink = signal.capture();
+        let publisher = Publisher::start(PublisherOptions::default(), Arc::new(signal)).unwrap();
         nodes[0].up().await;
         let mut west = WEST.map(|node| Member {
             node,
@@ -64,10 +64,10 @@ impl World {
             is_up: true,
         });
         rank("lamp", &mut west);
-        World {
-            lines,
+        Cluster {
+            network,
             nodes,
-            seller,
+            publisher,
             uplink,
             west: west.map(|member| member.node).to_vec(),
         }
@@ -79,19 +79,19 @@ impl World {
 
     /// Starts a viewer at `node` and returns it with its packet capture.
     fn view(&self, node: u64, options: ViewerOptions) -> (Viewer, Log) {
-        let signal = Tapped::new(self.node(node).whep("lamp", 1));
-        let heard = signal.heard();
-        (Viewer::start(options, Arc::new(signal)), heard)
+        let signal = CapturingSignal::new(self.node(node).whep("lamp", 1));
+        let capture = signal.capture();
+        (Viewer::start(options, Arc::new(signal)), capture)
     }
 
     /// Keyframe requests that reached the publisher.
-    fn keyframe_asks(&self) -> usize {
+    fn keyframe_requests(&self) -> usize {
         let uplink = self.uplink.lock().unwrap();
-        uplink.iter().filter(|h| !h.to_node && h.asks_keyframe()).count()
+        uplink.iter().filter(|h| !h.to_node && h.is_pli()).count()
     }
 
     async fn stop(self) {
-        self.seller.stop().await;
+        self.publisher.stop().await;
         for node in &self.nodes {
             node.stop().await;
         }
@@ -99,60 +99,63 @@ impl World {
 }
 
 /// The video sequence numbers that the viewer never received, and its longest gap between packets after `since`.
-fn judge(log: &Log, since: Instant) -> (BTreeSet<u64>, Duration) {
+fn gaps_and_pause(log: &Log, since: Instant) -> (BTreeSet<u64>, Duration) {
     let log = log.lock().unwrap();
-    let media: Vec<&Heard> = log.iter().filter(|h| !h.to_node && !h.is_rtcp()).collect();
+    let media: Vec<&CapturedPacket> = log.iter().filter(|h| !h.to_node && !h.is_rtcp()).collect();
     let mut unwrap = Unwrap::default();
     let video = media.iter().filter(|h| h.head[1] & 0x7f == VP8);
     let numbers: BTreeSet<u64> = video.map(|h| unwrap.extend(h.sequence)).collect();
-    let holes = (*numbers.first().unwrap()..*numbers.last().unwrap()).filter(|n| !numbers.contains(n));
+    let gaps = (*numbers.first().unwrap()..*numbers.last().unwrap()).filter(|n| !numbers.contains(n));
     let pause = media.windows(2).filter(|pair| pair[1].at > since);
     let pause = pause.map(|pair| pair[1].at - pair[0].at).max().unwrap_or_default();
-    (holes.collect(), pause)
+    (gaps.collect(), pause)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_dead_parent_costs_a_moment_and_no_keyframe() {
-    let world = World::start().await;
-    let [root, spare, leaf] = world.west[..] else {
+async fn parent_failure_loses_no_packet_and_needs_no_keyframe() {
+    let cluster = Cluster::start().await;
+    let [root, standby, leaf] = cluster.west[..] else {
         unreachable!()
     };
-    let (viewer, log) = world.view(leaf, ViewerOptions::default());
+    let (viewer, log) = cluster.view(leaf, ViewerOptions::default());
     // By then the standby has the stream and the leaf knows it.
     more_frames(&viewer, 60).await;
-    let asks = (world.keyframe_asks(), world.lines.keyframe_asks());
-    assert!(asks.0 > 0, "the wire shows asks: one at least when the stream came up");
-    let killed = Instant::now();
-    world.lines.kill(root).await;
+    let requests = (cluster.keyframe_requests(), cluster.network.keyframe_requests());
+    assert!(
+        requests.0 > 0,
+        "the tap sees the keyframe request at the start of the stream"
+    );
+    let killed = Instant::current();
+    cluster.network.kill(root).await;
     let seen = more_frames(&viewer, 60).await;
-    let (holes, pause) = judge(&log, killed);
+    let (gaps, pause) = gaps_and_pause(&log, killed);
     eprintln!("parent killed: {pause:?} without a packet");
-    assert_eq!(holes, BTreeSet::new(), "numbers go on");
+    assert_eq!(gaps, BTreeSet::new(), "no video packet is missing");
     assert_eq!((seen.connections, seen.missing), (1, 0), "{seen:?}");
     assert_eq!(
-        (world.keyframe_asks(), world.lines.keyframe_asks()),
-        asks,
-        "no keyframe was asked for"
+        (cluster.keyframe_requests(), cluster.network.keyframe_requests()),
+        requests,
+        "no keyframe was requested"
     );
-    let from_spare = world.lines.media(&[spare], &[leaf]).await.0;
-    assert!(from_spare > 0, "the spare took over");
+    let from_spare = cluster.network.media(&[standby], &[leaf]).await.0;
+    assert!(from_spare > 0, "the standby took over");
     viewer.stop().await;
-    world.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_parent_that_is_about_to_end_is_left_before_it_does() {
-    let world = World::start().await;
-    let [root, spare, leaf] = world.west[..] else {
+async fn children_leave_a_draining_parent_without_loss() {
+    let cluster = Cluster::start().await;
+    let [root, standby, leaf] = cluster.west[..] else {
         unreachable!()
     };
-    let (viewer, log) = world.view(leaf, ViewerOptions::default());
+    let (viewer, log) = cluster.view(leaf, ViewerOptions::default());
     more_frames(&viewer, 40).await;
-    let asks = (world.keyframe_asks(), world.lines.keyframe_asks());
-    let told = Instant::now();
-    world.node(root).media.retire();
-    within("the root to be rid of its children", async {
-        while world
+    let requests = (cluster.keyframe_requests(), cluster.network.keyframe_requests());
+    let notified = Instant::current();
+    cluster.node(root).media.retire();
+    within("the root's children to leave", async {
+        while cluster
             .node(root)
             .media
             .stats()
@@ -163,48 +166,54 @@ async fn a_parent_that_is_about_to_end_is_left_before_it_does() {
         }
     })
     .await;
-    eprintln!("root retired: it carried nothing any more after {:?}", told.elapsed());
-    world.node(root).stop().await;
+    eprintln!(
+        "root retired: it carried nothing any more after {:?}",
+        notified.elapsed()
+    );
+    cluster.node(root).stop().await;
     let seen = more_frames(&viewer, 20).await;
-    let (holes, pause) = judge(&log, told);
+    let (gaps, pause) = gaps_and_pause(&log, notified);
     eprintln!("root retired: {pause:?} without a packet");
-    assert_eq!(holes, BTreeSet::new(), "numbers go on");
+    assert_eq!(gaps, BTreeSet::new(), "no video packet is missing");
     assert_eq!((seen.connections, seen.missing), (1, 0), "{seen:?}");
     assert_eq!(
-        (world.keyframe_asks(), world.lines.keyframe_asks()),
-        asks,
-        "no keyframe was asked for"
+        (cluster.keyframe_requests(), cluster.network.keyframe_requests()),
+        requests,
+        "no keyframe was requested"
     );
-    assert!(world.lines.media(&[spare], &[leaf]).await.0 > 0, "the spare took over");
+    assert!(
+        cluster.network.media(&[standby], &[leaf]).await.0 > 0,
+        "the standby took over"
+    );
     viewer.stop().await;
-    world.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_parent_whose_packets_dont_come_isnt_waited_for() {
-    let world = World::start().await;
-    let [root, spare, leaf] = world.west[..] else {
+async fn parent_with_blocked_udp_is_replaced() {
+    let cluster = Cluster::start().await;
+    let [root, standby, leaf] = cluster.west[..] else {
         unreachable!()
     };
-    world.lines.mute(root);
-    let (viewer, _) = world.view(leaf, ViewerOptions::default());
+    cluster.network.mute(root);
+    let (viewer, _) = cluster.view(leaf, ViewerOptions::default());
     more_frames(&viewer, 20).await;
     assert!(
-        world.lines.media(&[spare], &[leaf]).await.0 > 0,
-        "the spare feeds the leaf"
+        cluster.network.media(&[standby], &[leaf]).await.0 > 0,
+        "the standby feeds the leaf"
     );
     viewer.stop().await;
-    world.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_first_viewer_behind_a_relay_starts_with_a_picture_that_was_there() {
-    let world = World::start().await;
-    within("some pictures", world.seller.sent().wait_for(|sent| *sent >= 30))
+async fn first_viewer_at_a_relay_starts_from_the_cached_gop() {
+    let cluster = Cluster::start().await;
+    within("some frames", cluster.publisher.sent().wait_for(|sent| *sent >= 30))
         .await
         .unwrap();
-    let asks = world.keyframe_asks();
-    let sent = *world.seller.sent().borrow();
+    let requests = cluster.keyframe_requests();
+    let sent = *cluster.publisher.sent().borrow();
     let (first, mut seen_first) = tokio::sync::watch::channel(None);
     let on_picture = OnPicture::new(move |picture| {
         first.send_if_modified(|first| first.is_none() && first.replace(picture).is_none());
@@ -213,12 +222,12 @@ async fn the_first_viewer_behind_a_relay_starts_with_a_picture_that_was_there() 
         on_picture: Some(on_picture),
         ..ViewerOptions::default()
     };
-    let (viewer, _) = world.view(world.west[2], options);
-    let first = within("a picture", seen_first.wait_for(Option::is_some))
+    let (viewer, _) = cluster.view(cluster.west[2], options);
+    let first = within("a video frame", seen_first.wait_for(Option::is_some))
         .await
         .unwrap()
         .unwrap();
-    let seen = until(&viewer, "a first picture", |seen| seen.first_frame_after.is_some()).await;
+    let seen = until(&viewer, "the first frame", |seen| seen.first_frame_after.is_some()).await;
     eprintln!(
         "first viewer behind two relays: {:?} after its offer, {:?} after its connection opened",
         seen.first_frame_after.unwrap(),
@@ -230,15 +239,19 @@ async fn the_first_viewer_behind_a_relay_starts_with_a_picture_that_was_there() 
     );
     let seen = more_frames(&viewer, 40).await;
     assert_eq!(seen.missing, 0, "{seen:?}");
-    assert_eq!(world.keyframe_asks(), asks, "the seller wasn't asked for a keyframe");
+    assert_eq!(
+        cluster.keyframe_requests(),
+        requests,
+        "the publisher got no keyframe request"
+    );
     viewer.stop().await;
-    world.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_copy_crosses_to_a_region() {
-    let world = World::start().await;
-    let viewers = WEST.map(|node| world.view(node, ViewerOptions::default()).0);
+    let cluster = Cluster::start().await;
+    let viewers = WEST.map(|node| cluster.view(node, ViewerOptions::default()).0);
     for viewer in &viewers {
         more_frames(viewer, 20).await;
     }
@@ -247,9 +260,9 @@ async fn one_copy_crosses_to_a_region() {
         let media = log.iter().filter(|h| h.to_node && !h.is_rtcp() && h.length > 100);
         media.fold((0, 0), |(count, bytes), h| (count + 1, bytes + h.length as u64))
     };
-    let (before, crossed) = (large(&world.uplink), world.lines.media(&[1], &WEST).await);
+    let (before, crossed) = (large(&cluster.uplink), cluster.network.media(&[1], &WEST).await);
     more_frames(&viewers[0], 120).await;
-    let (after, over) = (large(&world.uplink), world.lines.media(&[1], &WEST).await);
+    let (after, over) = (large(&cluster.uplink), cluster.network.media(&[1], &WEST).await);
     let (sent, sent_bytes) = (after.0 - before.0, after.1 - before.1);
     let (crossed, crossed_bytes) = (over.0 - crossed.0, over.1 - crossed.1);
     eprintln!("between regions: {crossed} datagrams, {crossed_bytes} bytes; the seller sent {sent}, {sent_bytes}");
@@ -262,61 +275,61 @@ async fn one_copy_crosses_to_a_region() {
     for viewer in viewers {
         viewer.stop().await;
     }
-    world.stop().await;
+    cluster.stop().await;
 }
 
 /// Signaling that moves to the next node when the current one goes silent, as the web app does.
-struct Roaming {
-    ways: Vec<Tapped>,
-    now: AtomicUsize,
+struct FailoverSignal {
+    signals: Vec<CapturingSignal>,
+    current: AtomicUsize,
 }
 
 #[async_trait]
-impl Signal for Roaming {
+impl Signal for FailoverSignal {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
-        self.ways[self.now.load(Ordering::Relaxed)].offer(sdp).await
+        self.signals[self.current.load(Ordering::Relaxed)].offer(sdp).await
     }
 
     async fn end(&self, _: &str) {}
 
     fn left(&self) {
-        self.now.fetch_add(1, Ordering::Relaxed);
+        self.current.fetch_add(1, Ordering::Relaxed);
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn viewers_stay_connected_when_the_sellers_node_dies() {
-    let mut world = World::start().await;
-    let [root, _, leaf] = world.west[..] else {
+    let mut cluster = Cluster::start().await;
+    let [root, _, leaf] = cluster.west[..] else {
         unreachable!()
     };
-    let ways = [1, root].map(|node| Tapped::new(world.node(node).whip("bowl")));
-    let signal = Arc::new(Roaming {
-        ways: ways.into(),
-        now: AtomicUsize::new(0),
+    let signals = [1, root].map(|node| CapturingSignal::new(cluster.node(node).whip("bowl")));
+    let signal = Arc::new(FailoverSignal {
+        signals: signals.into(),
+        current: AtomicUsize::new(0),
     });
-    let seller = Publisher::start(PublisherOptions::default(), signal.clone()).unwrap();
-    let first = world.nodes[0].up().await;
-    let viewer = world.node(leaf).view("bowl", 1);
+    let publisher = Publisher::start(PublisherOptions::default(), signal.clone()).unwrap();
+    let first = cluster.nodes[0].up().await;
+    let viewer = cluster.node(leaf).view("bowl", 1);
     more_frames(&viewer, 20).await;
-    let tell = |world: &World, node, stream: &str| {
-        let told = world.nodes.iter().filter(|other| other.id != 1);
-        told.for_each(|other| other.media.set_origin("bowl", Some((node, stream))));
+    let set_origin = |cluster: &Cluster, node, stream: &str| {
+        let notified = cluster.nodes.iter().filter(|other| other.id != 1);
+        notified.for_each(|other| other.media.set_origin("bowl", Some((node, stream))));
     };
-    tell(&world, 1, &first);
-    let killed = Instant::now();
-    world.lines.kill(1).await;
-    signal.ways[0].cut();
-    let second = world.nodes[root as usize - 1].up().await;
+    set_origin(&cluster, 1, &first);
+    let killed = Instant::current();
+    cluster.network.kill(1).await;
+    signal.signals[0].cut();
+    let second = cluster.nodes[root as usize - 1].up().await;
     eprintln!(
         "origin killed: the seller's stream is up elsewhere after {:?}",
         killed.elapsed()
     );
-    tell(&world, root, &second);
+    set_origin(&cluster, root, &second);
     let seen = more_frames(&viewer, 20).await;
-    eprintln!("origin killed: 20 pictures more after {:?}", killed.elapsed());
+    eprintln!("origin killed: 20 more frames after {:?}", killed.elapsed());
     assert_eq!(seen.connections, 1, "{seen:?}");
     viewer.stop().await;
-    seller.stop().await;
-    world.stop().await;
+    publisher.stop().await;
+    cluster.stop().await;
 }
