@@ -435,7 +435,7 @@ fn stream_stats(hub: &StreamHub) -> StreamStats {
         viewers: hub.demand.lock().viewers(),
         packets: tracks.iter().map(|t| t.packets.load(Ordering::Relaxed)).sum(),
         lost: tracks.iter().map(|t| t.lost.load(Ordering::Relaxed)).sum(),
-        mended: tracks.iter().map(|t| t.mended.load(Ordering::Relaxed)).sum(),
+        mended: tracks.iter().map(|t| t.fec_recovered.load(Ordering::Relaxed)).sum(),
         // Simulcast layers carry the same frames, so take the maximum and not the sum.
         frames: tracks
             .iter()

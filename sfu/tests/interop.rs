@@ -63,8 +63,8 @@ impl Str0mPeer {
         let mut change = self.rtc.sdp_api();
         change.ice_restart(false);
         let (offer, pending) = change.apply().unwrap();
-        let told = patch(&credentials(&offer.to_sdp_string()).join("\r\n"));
-        let (old, new) = (credentials(answer), credentials(&told));
+        let fragment = patch(&credentials(&offer.to_sdp_string()).join("\r\n"));
+        let (old, new) = (credentials(answer), credentials(&fragment));
         assert_ne!(old, new);
         let answer = answer.replace(&old[0], &new[0]).replace(&old[1], &new[1]);
         self.accept(pending, &answer);
@@ -121,14 +121,14 @@ fn streams(answer: &str) -> (u32, u32) {
 
 /// Receives `frames` complete frames. Returns the numbers of dropped and retransmitted packets.
 fn watch(mut peer: Str0mPeer, (first, rtx): (u32, u32), frames: usize) -> (usize, usize) {
-    let (told, counted) = std::sync::mpsc::channel();
+    let (counter, counted) = std::sync::mpsc::channel();
     let mut sent = 0;
     peer.drops = Box::new(move |bytes| {
         let ssrc = is_media(bytes).then(|| u32::from_be_bytes([bytes[8], bytes[9], bytes[10], bytes[11]]));
         sent += u32::from(ssrc == Some(first));
         let lost = ssrc == Some(first) && sent.is_multiple_of(10);
         if lost || ssrc == Some(rtx) {
-            told.send((lost, u16::from_be_bytes([bytes[2], bytes[3]]))).unwrap();
+            counter.send((lost, u16::from_be_bytes([bytes[2], bytes[3]]))).unwrap();
         }
         lost
     });
@@ -188,8 +188,8 @@ async fn str0m_publisher_reaches_a_viewer() {
     let answer = nodes[0].media.publish("lamp", &offer).await.unwrap();
     peer.accept(pending, &answer.sdp);
     let stop = Arc::new(AtomicBool::new(false));
-    let told = stop.clone();
-    let publishing = tokio::task::spawn_blocking(move || publish(peer, &told, |_, _| {}));
+    let stop_flag = stop.clone();
+    let publishing = tokio::task::spawn_blocking(move || publish(peer, &stop_flag, |_, _| {}));
     nodes[0].up().await;
     let viewer = nodes[0].view("lamp", 1);
     let seen = more_frames(&viewer, 60).await;
@@ -207,18 +207,18 @@ async fn a_publisher_that_moves_keeps_its_stream() {
     let answer = nodes[0].media.publish("lamp", &offer).await.unwrap();
     peer.accept(pending, &answer.sdp);
     let (stop, moved) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
-    let (told, tells, media) = (stop.clone(), moved.clone(), nodes[0].media.clone());
+    let (stop_flag, moved_flag, media) = (stop.clone(), moved.clone(), nodes[0].media.clone());
     let runtime = tokio::runtime::Handle::current();
     let moves = move |frame, peer: &mut Str0mPeer| {
         if frame == 40 {
             peer.restart_ice(&answer.sdp, |fragment| {
-                let told = runtime.block_on(media.patch(&answer.session, fragment));
-                told.unwrap().expect("a restart is answered")
+                let response = runtime.block_on(media.patch(&answer.session, fragment));
+                response.unwrap().expect("a restart is answered")
             });
-            tells.store(true, Ordering::Relaxed);
+            moved_flag.store(true, Ordering::Relaxed);
         }
     };
-    let publishing = tokio::task::spawn_blocking(move || publish(peer, &told, moves));
+    let publishing = tokio::task::spawn_blocking(move || publish(peer, &stop_flag, moves));
     nodes[0].up().await;
     let viewer = nodes[0].view("lamp", 1);
     until(&viewer, "frames from the new address", |_| {

@@ -137,8 +137,8 @@ async fn parent_failure_loses_no_packet_and_needs_no_keyframe() {
         requests,
         "no keyframe was requested"
     );
-    let from_spare = cluster.network.media(&[standby], &[leaf]).await.0;
-    assert!(from_spare > 0, "the standby took over");
+    let from_standby = cluster.network.media(&[standby], &[leaf]).await.0;
+    assert!(from_standby > 0, "the standby took over");
     viewer.stop().await;
     cluster.stop().await;
 }

@@ -174,7 +174,7 @@ impl Association {
     }
 
     /// Encodes and encrypts a frame.
-    pub(crate) fn seal(&mut self, frame: &Frame<'_>) -> Option<Vec<u8>> {
+    pub(crate) fn encrypt(&mut self, frame: &Frame<'_>) -> Option<Vec<u8>> {
         self.counter += 1;
         let mut datagram = Vec::with_capacity(OUTER + 1500);
         datagram.extend_from_slice(&self.key.to_be_bytes());
@@ -191,7 +191,7 @@ impl Association {
     }
 
     /// Authenticates and decrypts a datagram in place, and returns the encoded frame. Rejects replays.
-    pub(crate) fn open<'a>(&mut self, datagram: &'a mut [u8]) -> Option<&'a [u8]> {
+    pub(crate) fn decrypt<'a>(&mut self, datagram: &'a mut [u8]) -> Option<&'a [u8]> {
         let (head, body) = datagram.split_at_mut_checked(OUTER)?;
         let head: [u8; OUTER] = (&*head).try_into().ok()?;
         let counter = u64::from_be_bytes(head[8..].try_into().ok()?);
@@ -317,24 +317,24 @@ mod tests {
     fn datagram_decrypts_once_and_only_at_the_peer() {
         let (mut parent, mut child) = pair();
         let frame = Frame::Ping { stamp: 5 };
-        let mut sealed = parent.seal(&frame).unwrap();
-        let mut first = sealed.clone();
-        assert_eq!(Frame::decode(child.open(&mut first).unwrap()), Some(frame));
-        assert!(child.open(&mut sealed.clone()).is_none(), "a replay");
-        assert!(parent.open(&mut sealed).is_none(), "a reflected datagram");
+        let mut encrypted = parent.encrypt(&frame).unwrap();
+        let mut first = encrypted.clone();
+        assert_eq!(Frame::decode(child.decrypt(&mut first).unwrap()), Some(frame));
+        assert!(child.decrypt(&mut encrypted.clone()).is_none(), "a replay");
+        assert!(parent.decrypt(&mut encrypted).is_none(), "a reflected datagram");
     }
 
     #[test]
     fn tampered_datagram_is_dropped() {
         let (mut parent, mut child) = pair();
-        let sealed = parent.seal(&Frame::Ping { stamp: 5 }).unwrap();
-        for at in 8..sealed.len() {
-            let mut changed = sealed.clone();
+        let encrypted = parent.encrypt(&Frame::Ping { stamp: 5 }).unwrap();
+        for at in 8..encrypted.len() {
+            let mut changed = encrypted.clone();
             changed[at] ^= 1;
-            assert!(child.open(&mut changed).is_none(), "byte {at}");
+            assert!(child.decrypt(&mut changed).is_none(), "byte {at}");
         }
-        for end in 0..sealed.len() {
-            assert!(child.open(&mut sealed[..end].to_vec()).is_none(), "cut to {role}");
+        for end in 0..encrypted.len() {
+            assert!(child.decrypt(&mut encrypted[..end].to_vec()).is_none(), "cut to {role}");
         }
     }
 
@@ -370,8 +370,8 @@ mod tests {
             "no media was ever received"
         );
         child.on_media_received(200);
-        let mut sealed = parent.seal(&Frame::Here).unwrap();
-        child.open(&mut sealed).unwrap();
+        let mut encrypted = parent.encrypt(&Frame::Here).unwrap();
+        child.decrypt(&mut encrypted).unwrap();
         let silent: Vec<u64> = (21..200)
             .map(|n| n * 10)
             .filter(|at| advance(&mut child, *at))

@@ -122,7 +122,7 @@ impl RelaySocket {
 
     fn send_on(&self, association: &mut Association, frame: &Frame<'_>) {
         association.on_sent(frame, self.clock.ms());
-        if let Some(datagram) = association.seal(frame)
+        if let Some(datagram) = association.encrypt(frame)
             && self.socket.send(&datagram, association.remote).is_err()
         {
             metrics::dropped("trunk");
@@ -162,8 +162,8 @@ impl RelaySocket {
         };
         let recovered = track.read(|state| {
             let first = nearest32(state.ring.newest()?, first);
-            let held = |number| state.ring.get(number).map(|stored| &stored.raw);
-            parity::mend(first..first + u64::from(count), length, sum, held)
+            let cached = |number| state.ring.get(number).map(|stored| &stored.raw);
+            parity::mend(first..first + u64::from(count), length, sum, cached)
         });
         if let Some((sequence, packet)) = recovered {
             metrics::fec_recovered();
@@ -308,7 +308,7 @@ impl RelaySocket {
             return;
         };
         let (node, role) = (association.node, association.role);
-        let Some(frame) = association.open(datagram).and_then(Frame::decode) else {
+        let Some(frame) = association.decrypt(datagram).and_then(Frame::decode) else {
             metrics::dropped("trunk_forged");
             return;
         };

@@ -58,7 +58,7 @@ fn kind_of(codec: Codec) -> RtpCodecKind {
 pub(crate) fn formats(offer: &Offer) -> Vec<Format> {
     let mut all: Vec<Format> = Vec::new();
     for format in offer.sections.iter().flat_map(|section| &section.formats) {
-        if all.iter().all(|held| held.payload_type != format.payload_type) {
+        if all.iter().all(|existing| existing.payload_type != format.payload_type) {
             all.push(format.clone());
         }
     }

@@ -16,7 +16,7 @@ pub(crate) struct NegotiatedMedia {
     pub(crate) video: bool,
     pub(crate) ssrc: u32,
     /// SSRC of the RTX stream.
-    pub(crate) rtx: u32,
+    pub(crate) rtx_ssrc: u32,
     /// Id of the TWCC header extension, if negotiated.
     pub(crate) twcc_id: Option<u8>,
     formats: Vec<Format>,
@@ -68,7 +68,7 @@ impl NegotiatedMedia {
         let mut best: Option<(u8, &Format)> = None;
         for format in &self.formats {
             if let Some(score) = match_score(format, codec, fmtp)
-                && best.is_none_or(|(held, _)| score > held)
+                && best.is_none_or(|(best_score, _)| score > best_score)
             {
                 best = Some((score, format));
             }

@@ -448,7 +448,7 @@ impl StreamHub {
         if stored.header.marker && track.codec.is_video() {
             track
                 .capture
-                .picture(stored.header.timestamp, self.clock.us_at(stored.at));
+                .frame_completed(stored.header.timestamp, self.clock.us_at(stored.at));
         }
         let children_by_track = self.children_by_track.load();
         if let Some(nodes) = children_by_track
@@ -550,7 +550,7 @@ impl StreamHub {
     /// Sets the tracks that a child relay subscribes to.
     pub(crate) fn set_child_tracks(&self, node: u64, tracks: Tracks) {
         let nodes: Vec<u64> = self.demand.lock().leased().collect();
-        self.child_tracks.lock().set_child_tracks(node, tracks, &nodes);
+        self.child_tracks.lock().want(node, tracks, &nodes);
         self.demand(|_| {});
     }
 
@@ -561,9 +561,9 @@ impl StreamHub {
     /// Recomputes the tracks needed by this node and its children, and notifies the upstream task.
     pub(crate) fn update_wanted_tracks(&self) {
         let live = self.live.load();
-        let here = live.as_ref().map_or(Tracks::ALL, |live| live.needed(self.clock.ms()));
+        let local = live.as_ref().map_or(Tracks::ALL, |live| live.needed(self.clock.ms()));
         let nodes: Vec<u64> = self.demand.lock().leased().collect();
-        let tracks = here.and(self.child_tracks.lock().together(&nodes));
+        let tracks = local.and(self.child_tracks.lock().together(&nodes));
         self.status.send_if_modified(|status| {
             let before = std::mem::replace(&mut status.tracks, tracks);
             if let Some(relayed) = live.as_ref().filter(|live| !live.origin) {

@@ -62,7 +62,7 @@ struct TargetLayer {
 pub(crate) struct DownTrack {
     pub(crate) negotiated: NegotiatedMedia,
     pub(crate) offsets: Offsets,
-    pictures: Pictures,
+    picture_ids: Pictures,
     track: Option<TrackGuard>,
     target: Option<TargetLayer>,
     payload_type: u8,
@@ -93,7 +93,7 @@ impl DownTrack {
         DownTrack {
             negotiated,
             offsets: Offsets::starting_at(rand::random()),
-            pictures: Pictures::default(),
+            picture_ids: Pictures::default(),
             track: None,
             target: None,
             payload_type: 0,
@@ -186,7 +186,7 @@ impl DownTrack {
         if let Some((start, newest, first, plan)) = begin {
             self.pace = Pace::begin(newest);
             let step = self.splice_step(track.codec.clock_rate(), now);
-            self.pictures.splice(track.codec, payload(&first));
+            self.picture_ids.splice(track.codec, payload(&first));
             self.offsets.splice(start, first.header.timestamp, step, plan);
             self.position = Position::Forwarding(start);
         }
@@ -275,7 +275,7 @@ impl DownTrack {
             let step = self.splice_step(target.track.codec.clock_rate(), now);
             self.offsets.splice(start, timestamp, step, plan);
         }
-        self.pictures.splice(target.track.codec, payload(&first));
+        self.picture_ids.splice(target.track.codec, payload(&first));
         self.resend_limiter = Resends::default();
         self.missing.clear();
         self.position = Position::Forwarding(start);
@@ -381,7 +381,7 @@ impl DownTrack {
             index,
             rtx_sequence: None,
             codec: track.codec,
-            pictures: self.pictures.place(track.codec, payload(stored)),
+            picture_ids: self.picture_ids.place(track.codec, payload(stored)),
         };
         let sent = ctx.transport.send_rtp(packet, ctx.out);
         if sent {
@@ -420,7 +420,7 @@ impl DownTrack {
             index,
             rtx_sequence: Some(first as u16),
             codec: track.codec,
-            pictures: self.pictures.place(track.codec, payload(stored)),
+            picture_ids: self.picture_ids.place(track.codec, payload(stored)),
         };
         ctx.transport.send_rtp(packet, ctx.out)
     }

@@ -365,7 +365,7 @@ impl ViewerTransport for IceLiteTransport {
             index,
             rtx_sequence,
             codec,
-            pictures,
+            picture_ids,
         } = packet;
         out.write(remote, |out| {
             let start = out.len();
@@ -376,7 +376,7 @@ impl ViewerTransport for IceLiteTransport {
             };
             // An RTX payload starts with the original sequence number.
             let payload = start + header + if rtx_sequence.is_some() { 2 } else { 0 };
-            pictures.apply(codec, &mut out[payload..]);
+            picture_ids.apply(codec, &mut out[payload..]);
             match &mut keys.gcm {
                 Some(gcm) => gcm.protect(out, start, header, index),
                 None => {

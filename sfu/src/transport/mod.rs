@@ -30,7 +30,7 @@ pub(crate) struct OutgoingPacket<'a> {
     pub(crate) rtx_sequence: Option<u16>,
     pub(crate) codec: Codec,
     /// Offsets for the picture ids in the payload.
-    pub(crate) pictures: Shift,
+    pub(crate) picture_ids: Shift,
 }
 
 /// An ICE agent's username fragment and password.

@@ -182,7 +182,7 @@ impl ViewerMux {
         let Some(slot) = table.slots.get_mut(&viewer) else {
             return;
         };
-        let known = slot.paths.iter().position(|held| *held == path);
+        let known = slot.paths.iter().position(|existing| *existing == path);
         let oldest = (known.is_none() && slot.paths.len() >= PATHS_MAX).then_some(0);
         let moved = known.or(oldest).map(|place| slot.paths.remove(place));
         slot.paths.push(path);
@@ -259,7 +259,7 @@ impl ViewerMux {
 
     fn route(&self, from: Path, bytes: &[u8]) -> Option<u64> {
         let table = self.table.lock();
-        if stun::is_stun(bytes) && !stun::is_answer(bytes) {
+        if stun::is_stun(bytes) && !stun::is_response(bytes) {
             let request = stun::request(bytes)?;
             return table.ufrags.get(request.local_ufrag()).copied();
         }
