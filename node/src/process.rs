@@ -177,14 +177,14 @@ async fn drain(node: Node, limit: Duration) {
     let began = Instant::now();
     let log_step = |step: &str| tracing::info!(drain_ms = began.elapsed().as_millis() as u64, "drain: {step}");
     tracing::info!("draining");
-    node.media.retire();
+    node.media.begin_drain();
     node.edge.shutdown().await;
     log_step("WebSockets closed");
     node.host.shutdown().await;
     log_step("shard replicas stopped");
     let available = limit.saturating_sub(began.elapsed() + MEDIA_SHUTDOWN_RESERVE);
     tokio::join!(
-        node.media.emptied(VIEWER_GRACE),
+        node.media.wait_until_empty(VIEWER_GRACE),
         node.media.wait_for_publishers(PUBLISHER_GRACE.min(available)),
     );
     log_step("closing the remaining media sessions");
@@ -393,7 +393,7 @@ fn dial(tls: Option<Tls>) -> Dial {
 }
 
 fn relay_control(tls: Option<Tls>) -> sfu::TonicControl {
-    sfu::TonicControl::dialling(move |node, endpoint| tls::channel(tls.as_ref(), Some(node), endpoint))
+    sfu::TonicControl::with_dialer(move |node, endpoint| tls::channel(tls.as_ref(), Some(node), endpoint))
 }
 
 fn limits(config: &Config) -> Limits {
@@ -456,18 +456,18 @@ fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
 
-fn media_options(config: &Config, record: Option<sfu::record::Recording>) -> sfu::Options {
+fn media_options(config: &Config, record: Option<sfu::record::RecordingOptions>) -> sfu::Options {
     sfu::Options {
         node: config.node_id,
         region: config.node_region.clone(),
         ip: config.media_ip,
-        ip_also: config.media_ip_also,
+        secondary_ip: config.media_ip_also,
         announce: config.media_announce,
         udp_port: config.media_udp_port,
         tcp_port: config.media_tcp.then_some(config.media_tcp_port),
         publisher_port: config.media_publisher_port,
         trunk_port: config.media_trunk_port,
-        lanes: media_lanes(config.media_lanes, cores()),
+        send_threads: media_lanes(config.media_lanes, cores()),
         record,
         ..sfu::Options::default()
     }

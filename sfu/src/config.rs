@@ -1,6 +1,6 @@
 //! The SFU's configuration. Every option has a default, and every queue in the crate has its limit here.
 
-use crate::record::Recording;
+use crate::record::RecordingOptions;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ pub struct Options {
     /// Address that all media sockets bind to.
     pub ip: IpAddr,
     /// A second bind address of the other family (usually IPv6). Viewers get candidates for both.
-    pub ip_also: Option<IpAddr>,
-    /// Public address for SDP answers and for other nodes' trunks. Defaults to `ip`. With `ip_also`, it replaces only
+    pub secondary_ip: Option<IpAddr>,
+    /// Public address for SDP answers and for other nodes' trunks. Defaults to `ip`. With `secondary_ip`, it replaces only
     /// the address of its own family.
     pub announce: Option<IpAddr>,
     /// UDP port shared by all viewers. 0 picks a free port.
@@ -32,18 +32,18 @@ pub struct Options {
     pub trunk_port: u16,
     /// Threads that send to viewers. An additional thread runs handshakes, so that a burst of joins cannot delay
     /// frames.
-    pub lanes: usize,
+    pub send_threads: usize,
     /// Capacity of each worker's input queue. Inputs beyond it are dropped and counted.
-    pub lane_queue: usize,
+    pub worker_queue: usize,
     /// A worker is overloaded if, for several seconds, most frames take longer than this to reach all its viewers. Its
     /// viewers then drop a layer. If all workers are overloaded, new viewers are refused with `busy`.
-    pub stay_max: Duration,
+    pub overload_latency: Duration,
     /// Maximum viewers. Further ones are refused with `busy`.
     pub viewers_max: usize,
     /// Maximum publishers.
     pub publishers_max: usize,
     /// Maximum auctions whose streams this node carries at once.
-    pub stages_max: usize,
+    pub streams_max: usize,
     /// Maximum size of an SDP offer or fragment, in bytes.
     pub sdp_max: usize,
     /// Packets cached per track for NACKs and GOP replay. Must be a power of two.
@@ -51,11 +51,11 @@ pub struct Options {
     /// Maximum age of a GOP that is replayed to a new viewer. Beyond it, a keyframe is requested.
     pub replay_age: Duration,
     /// Minimum interval between keyframe requests to the publisher.
-    pub keyframe_gap: Duration,
+    pub keyframe_request_interval: Duration,
     /// ICE consent timeout: a viewer that sends nothing for this long is removed.
-    pub viewer_silence: Duration,
+    pub viewer_timeout: Duration,
     /// Timeout for the ICE and DTLS handshake.
-    pub handshake_max: Duration,
+    pub handshake_timeout: Duration,
     /// A stream goes down once its publisher's ICE has been disconnected for this long.
     pub publisher_grace: Duration,
     /// Lifetime of a relay's subscription without renewal.
@@ -66,7 +66,7 @@ pub struct Options {
     /// Kernel buffer size of each media socket, in bytes.
     pub socket_buffer: usize,
     /// Recording of streams published to this node. `None` disables it.
-    pub record: Option<Recording>,
+    pub record: Option<RecordingOptions>,
 }
 
 impl Default for Options {
@@ -75,7 +75,7 @@ impl Default for Options {
             node: 0,
             region: String::new(),
             ip: IpAddr::V4(Ipv4Addr::LOCALHOST),
-            ip_also: None,
+            secondary_ip: None,
             announce: None,
             udp_port: 0,
             publisher_port: 0,
@@ -83,18 +83,18 @@ impl Default for Options {
             tcp_connections_max: 4096,
             tcp_buffer: 128 * 1024,
             trunk_port: 0,
-            lanes: 1,
-            lane_queue: 4096,
-            stay_max: Duration::from_millis(50),
+            send_threads: 1,
+            worker_queue: 4096,
+            overload_latency: Duration::from_millis(50),
             viewers_max: 2000,
             publishers_max: 64,
-            stages_max: 4096,
+            streams_max: 4096,
             sdp_max: 64 * 1024,
             ring_packets: 2048,
             replay_age: Duration::from_secs(2),
-            keyframe_gap: Duration::from_secs(1),
-            viewer_silence: Duration::from_secs(15),
-            handshake_max: Duration::from_secs(10),
+            keyframe_request_interval: Duration::from_secs(1),
+            viewer_timeout: Duration::from_secs(15),
+            handshake_timeout: Duration::from_secs(10),
             publisher_grace: Duration::from_secs(3),
             lease: Duration::from_secs(2),
             trunk_silence: Duration::from_millis(60),
@@ -108,7 +108,7 @@ impl Options {
     /// The address to advertise for a bound socket.
     pub(crate) fn announced(&self, bound: SocketAddr) -> SocketAddr {
         // A single IPv6 socket may be dual-stack, so the configured address is used whatever its family.
-        let fits = |announce: &IpAddr| self.ip_also.is_none() || announce.is_ipv4() == bound.is_ipv4();
+        let fits = |announce: &IpAddr| self.secondary_ip.is_none() || announce.is_ipv4() == bound.is_ipv4();
         let ip = self.announce.filter(fits);
         SocketAddr::new(ip.unwrap_or(bound.ip()), bound.port())
     }

@@ -47,10 +47,10 @@ mod worker;
 
 pub use config::{Options, Peer};
 pub use error::{ControlError, MediaError};
-pub use media::relay_service::{RelayServer, RelayService, Speaker};
+pub use media::relay_service::{CallerNode, RelayServer, RelayService};
 pub use media::{Answer, Media, StreamEvent, StreamStats};
 pub use relay::grpc::{RelayControl, TonicControl};
-pub use stream::capture_time::Captured;
-pub use subscriber::layer_allocator::Choice;
+pub use stream::capture_time::CaptureInfo;
+pub use subscriber::layer_allocator::LayerPreference;
 #[cfg(feature = "bench")]
 pub use testing::bench;

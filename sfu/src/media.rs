@@ -17,9 +17,9 @@ use crate::signaling::candidates::Candidates;
 use crate::signaling::sdp::Offer;
 use crate::signaling::subscriber_answer::{self, LocalParams, Ssrcs};
 use crate::signaling::trickle_ice::{self, Fragment};
-use crate::stream::capture_time::Captured;
+use crate::stream::capture_time::CaptureInfo;
 use crate::stream::{MediaClock, StreamHub, WorkerWaker};
-use crate::subscriber::layer_allocator::Choice;
+use crate::subscriber::layer_allocator::LayerPreference;
 use crate::subscriber::{Viewer, ViewerGuard};
 use crate::transport::IceCredentials;
 use crate::transport::ice_lite::{DtlsIdentity, IceLiteTransport, secret};
@@ -87,7 +87,7 @@ pub struct StreamStats {
     /// Packets lost on the trunk after all retries.
     pub lost: u64,
     /// Packets lost on the trunk and recovered by FEC.
-    pub mended: u64,
+    pub fec_recovered: u64,
     /// Video frames of the current stream.
     pub frames: u64,
 }
@@ -131,9 +131,9 @@ fn start_workers(
     sockets: &Listeners,
     clock: MediaClock,
 ) -> Result<(Arc<ViewerMux>, Vec<JoinHandle<()>>), MediaError> {
-    let send_workers = options.lanes.max(1);
+    let send_workers = options.send_threads.max(1);
     let (senders, receivers): (Vec<_>, Vec<_>) = (0..=send_workers)
-        .map(|_| sync_channel::<Input>(options.lane_queue.max(16)))
+        .map(|_| sync_channel::<Input>(options.worker_queue.max(16)))
         .unzip();
     let tcp = Arc::new(TcpConnections::new(options));
     let mux = Arc::new(ViewerMux::new(senders, options.viewers_max, tcp.clone()));
@@ -269,13 +269,13 @@ impl Media {
     }
 
     /// Whether this node is the origin of `stream`.
-    pub fn takes_in(&self, auction: &str, stream: &str) -> bool {
+    pub fn is_origin_of(&self, auction: &str, stream: &str) -> bool {
         self.origin_hub(auction, stream).is_some()
     }
 
     /// Stops the local publisher of a stream that the auction considers down, possibly because another node reported
     /// it. The seller then republishes, which raises a new `StreamEvent::Up`.
-    pub fn give_up(&self, auction: &str, stream: &str) {
+    pub fn stop_publisher(&self, auction: &str, stream: &str) {
         let Some(hub) = self.origin_hub(auction, stream) else {
             return;
         };
@@ -287,7 +287,7 @@ impl Media {
 
     /// Changes whenever this node starts carrying another auction's stream (see `stats`). The caller must keep
     /// `set_origin` up to date for that auction from then on.
-    pub fn carried(&self) -> watch::Receiver<u64> {
+    pub fn streams_added(&self) -> watch::Receiver<u64> {
         self.inner.hubs_created.subscribe()
     }
 
@@ -303,13 +303,13 @@ impl Media {
     }
 
     /// Sets a viewer's simulcast layer preference, which applies until it is set again.
-    pub fn choose(&self, session: &str, choice: Choice) -> Result<(), MediaError> {
+    pub fn set_layer_preference(&self, session: &str, preference: LayerPreference) -> Result<(), MediaError> {
         let viewer = self.inner.mux.find_session(session).ok_or(MediaError::NotFound);
         let viewer = count_refusal(viewer)?;
         if self
             .inner
             .mux
-            .send_to_viewer(viewer, Input::SetLayer { viewer, choice })
+            .send_to_viewer(viewer, Input::SetLayer { viewer, preference })
         {
             Ok(())
         } else {
@@ -329,8 +329,8 @@ impl Media {
     }
 
     /// The capture time mapping for a viewer. `None` if the session is unknown or has no video yet.
-    pub fn captured(&self, session: &str) -> Option<Captured> {
-        self.inner.mux.timeline(session)?.captured(self.inner.clock)
+    pub fn capture_info(&self, session: &str) -> Option<CaptureInfo> {
+        self.inner.mux.timeline(session)?.capture_info(self.inner.clock)
     }
 
     /// Counters for every stream that this node carries.
@@ -358,14 +358,14 @@ impl Media {
 
     /// Begins draining. Child relays move to other parents while this node still forwards to them. Streams published to
     /// this node continue to be served.
-    pub fn retire(&self) {
+    pub fn begin_drain(&self) {
         self.inner.drain_began.get_or_init(Instant::now);
         self.inner.draining.cancel();
     }
 
     /// Waits until all viewers and publishers have disconnected, at most `timeout`. Clients that were notified of the
     /// shutdown connect to another node before they leave.
-    pub async fn emptied(&self, timeout: Duration) {
+    pub async fn wait_until_empty(&self, timeout: Duration) {
         let is_empty = || self.inner.mux.is_empty() && self.inner.publishers.lock().is_empty();
         poll_until(timeout, is_empty).await;
     }
@@ -435,7 +435,7 @@ fn stream_stats(hub: &StreamHub) -> StreamStats {
         viewers: hub.demand.lock().viewers(),
         packets: tracks.iter().map(|t| t.packets.load(Ordering::Relaxed)).sum(),
         lost: tracks.iter().map(|t| t.lost.load(Ordering::Relaxed)).sum(),
-        mended: tracks.iter().map(|t| t.fec_recovered.load(Ordering::Relaxed)).sum(),
+        fec_recovered: tracks.iter().map(|t| t.fec_recovered.load(Ordering::Relaxed)).sum(),
         // Simulcast layers carry the same frames, so take the maximum and not the sum.
         frames: tracks
             .iter()
@@ -484,7 +484,7 @@ impl Inner {
         if let Some(hub) = hubs.get(auction) {
             return Ok((hub.clone(), enter(hub)));
         }
-        if hubs.len() >= self.options.stages_max {
+        if hubs.len() >= self.options.streams_max {
             return Err(MediaError::Busy("streams"));
         }
         let age = self.options.replay_age;

@@ -27,7 +27,7 @@ async fn join(media: &Media) -> (Answer, IceAgent) {
 async fn every_advertised_candidate_is_reachable() {
     let media = media(Options {
         ip: V4,
-        ip_also: Some(V6),
+        secondary_ip: Some(V6),
         tcp_port: Some(0),
         ..Options::default()
     })

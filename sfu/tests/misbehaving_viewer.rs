@@ -84,7 +84,7 @@ fn empty_fragments(record: &[u8], fragments: u32) -> Vec<Vec<u8>> {
 async fn setup() -> (Node, Publisher, Viewer) {
     let options = Options {
         node: 1,
-        lanes: 1,
+        send_threads: 1,
         ..Options::default()
     };
     let mut node = Node::start_as(options, Arc::new(TonicControl::plain())).await;

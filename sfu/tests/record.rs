@@ -8,7 +8,7 @@ use bytes::Bytes;
 use mp4_atom::{Any, DecodeMaybe as _};
 use sfu::record::manifest::Manifest;
 use sfu::record::segment::sha256;
-use sfu::record::{Recording, Shelf, ShelfError, Stamps};
+use sfu::record::{AuctionClock, RecordingOptions, RecordingStore, StoreError};
 use sfu::{Options, TonicControl};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -24,8 +24,8 @@ struct GatedStore {
 }
 
 #[async_trait]
-impl Shelf for GatedStore {
-    async fn put(&self, path: &str, bytes: Bytes) -> Result<(), ShelfError> {
+impl RecordingStore for GatedStore {
+    async fn put(&self, path: &str, bytes: Bytes) -> Result<(), StoreError> {
         let mut open = self.open.clone();
         open.wait_for(|open| *open).await.expect("the test runs");
         self.files.send((path.into(), bytes)).expect("the test runs");
@@ -37,7 +37,7 @@ impl Shelf for GatedStore {
 #[derive(Debug, Default)]
 struct SteppingClock(AtomicU64);
 
-impl Stamps for SteppingClock {
+impl AuctionClock for SteppingClock {
     fn now(&self, auction: &str) -> Option<u64> {
         assert_eq!(auction, "lamp");
         Some(500 * self.0.fetch_add(1, Ordering::Relaxed))
@@ -75,10 +75,10 @@ async fn recording(open: watch::Receiver<bool>) -> (Node, StoredFiles) {
         node: 1,
         region: "east".into(),
         publisher_grace: Duration::from_millis(500),
-        record: Some(Recording {
+        record: Some(RecordingOptions {
             node: 1,
-            stamps: Arc::new(SteppingClock::default()),
-            shelf: Arc::new(GatedStore { open, files }),
+            auction_clock: Arc::new(SteppingClock::default()),
+            store: Arc::new(GatedStore { open, files }),
             segment: Duration::from_millis(500),
             segment_bytes: 8 << 20,
             segments: 1,

@@ -153,7 +153,7 @@ async fn children_leave_a_draining_parent_without_loss() {
     more_frames(&viewer, 40).await;
     let requests = (cluster.keyframe_requests(), cluster.network.keyframe_requests());
     let notified = Instant::current();
-    cluster.node(root).media.retire();
+    cluster.node(root).media.begin_drain();
     within("the root's children to leave", async {
         while cluster
             .node(root)

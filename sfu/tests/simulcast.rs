@@ -4,7 +4,7 @@
 use crate::support::simulcast::{LAYERS, SimulcastPublisher, SimulcastViewer, packets};
 use crate::support::{Node, nodes, within};
 use emulator::{Proxy, Rate, Weather};
-use sfu::{Choice, MediaError, Options, TonicControl};
+use sfu::{LayerPreference, MediaError, Options, TonicControl};
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
@@ -99,20 +99,28 @@ async fn layer_preference_caps_the_layer() {
     let publisher = publisher(&nodes[0]).await;
     nodes[0].up().await;
     let viewer = viewer(&nodes[0], None).await;
-    let choose = |choice| nodes[0].media.choose(&viewer.session, choice).unwrap();
-    choose(Choice::Rows(200));
+    let choose = |preference| {
+        nodes[0]
+            .media
+            .set_layer_preference(&viewer.session, preference)
+            .unwrap()
+    };
+    set_layer_preference(LayerPreference::MaxHeight(200));
     let seen = viewer.until("the middle one", |seen| seen.height == 360).await;
     let from = seen.frames;
     let seen = viewer
         .until("three seconds of it", |seen| seen.frames >= from + 60)
         .await;
     assert_eq!(seen.height, 360, "{seen:?}");
-    choose(Choice::Layer("q".into()));
+    set_layer_preference(LayerPreference::Layer("q".into()));
     viewer.until("the smallest", |seen| seen.height == 180).await;
-    choose(Choice::Best);
+    set_layer_preference(LayerPreference::Best);
     let seen = viewer.until("the largest", |seen| seen.height == 720).await;
     assert!(seen.discontinuities.is_empty(), "{seen:?}");
-    let stranger = nodes[0].media.choose("v-none", Choice::Best).expect_err("no session");
+    let stranger = nodes[0]
+        .media
+        .set_layer_preference("v-none", LayerPreference::Best)
+        .expect_err("no session");
     assert_eq!(stranger.code(), "not_found");
     viewer.stop().await;
     publisher.stop().await;
@@ -125,7 +133,7 @@ async fn overloaded_node_refuses_new_viewers() {
         node: 1,
         region: "east".into(),
         // Makes every frame count as late.
-        stay_max: Duration::ZERO,
+        overload_latency: Duration::ZERO,
         ..Options::default()
     };
     let mut node = Node::start_as(options, Arc::new(TonicControl::plain())).await;
@@ -195,7 +203,7 @@ async fn trunk_carries_one_copy_of_each_watched_layer() {
         let (name, height, _) = LAYERS[layer];
         nodes[1]
             .media
-            .choose(&viewer.session, Choice::Layer(name.into()))
+            .set_layer_preference(&viewer.session, LayerPreference::Layer(name.into()))
             .unwrap();
         viewer.until(name, |seen| seen.height == height).await;
     }
@@ -215,7 +223,10 @@ async fn trunk_carries_one_copy_of_each_watched_layer() {
         (copies - 1.0).abs() <= tolerance,
         "{copies:.3} copies of the watched layers: {came} packets, {needed} needed"
     );
-    nodes[1].media.choose(&viewer.session, Choice::Best).unwrap();
+    nodes[1]
+        .media
+        .set_layer_preference(&viewer.session, LayerPreference::Best)
+        .unwrap();
     viewer.until("the largest", |seen| seen.height == 720).await;
     for viewer in viewers {
         viewer.stop().await;

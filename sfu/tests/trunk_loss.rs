@@ -54,7 +54,7 @@ struct LossStats {
     /// Lost after all retries.
     lost: u64,
     /// Recovered by FEC.
-    mended: u64,
+    fec_recovered: u64,
     down: Counts,
     up: Counts,
 }
@@ -94,7 +94,7 @@ async fn stream_over(weather: Weather) -> LossStats {
     let result = LossStats {
         packets: stats.iter().map(|s| s.packets).sum(),
         lost: stats.iter().map(|s| s.lost).sum(),
-        mended: stats.iter().map(|s| s.mended).sum(),
+        fec_recovered: stats.iter().map(|s| s.fec_recovered).sum(),
         down: down.seen().there,
         up: up.seen().there,
     };
@@ -133,7 +133,7 @@ async fn nacks_repair_a_lossy_trunk() {
     );
     // FEC is switched on by the measured round-trip time, which includes scheduling delay.
     if timing::enforced() {
-        assert_eq!(result.mended, 0, "a short link needs no FEC");
+        assert_eq!(result.fec_recovered, 0, "a short link needs no FEC");
     }
 }
 
@@ -149,5 +149,5 @@ async fn fec_recovers_most_loss_on_a_long_trunk() {
         result.lost * packets_per_loss() <= result.packets,
         "seed {SEED}: too many packets were lost: {result:?}"
     );
-    assert!(result.mended * 2 >= result.down.lost, "seed {SEED}: {result:?}");
+    assert!(result.fec_recovered * 2 >= result.down.lost, "seed {SEED}: {result:?}");
 }

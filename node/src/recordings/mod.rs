@@ -1,7 +1,7 @@
 //! Recordings of sellers' streams: where this node puts and reads them.
 //!
 //! ```text
-//!   sfu --Shelf::put--> Store: a folder or a bucket --of, file--> edge
+//!   sfu --RecordingStore::put--> Store: a folder or a bucket --of, file--> edge
 //!                         ^-- sweep: ends what a crash left open, deletes what is old
 //!
 //!   PLACE/AUCTION/STREAM/manifest.json  init-0.mp4  000001.m4s …

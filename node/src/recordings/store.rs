@@ -7,7 +7,7 @@ use futures_util::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{GetOptions, GetRange, ObjectStore, ObjectStoreExt as _, PutPayload};
 use sfu::record::manifest::{FORMAT, Manifest};
-use sfu::record::{MANIFEST, Shelf, ShelfError};
+use sfu::record::{MANIFEST, RecordingStore, StoreError};
 use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -108,13 +108,13 @@ impl Store {
         Ok(got.into_stream().map_err(io::Error::other).boxed())
     }
 
-    fn has_room(&self, more: usize) -> Result<(), ShelfError> {
+    fn has_room(&self, more: usize) -> Result<(), StoreError> {
         let Some((folder, free)) = &self.folder else {
             return Ok(());
         };
         let has_room = objects::has_room(folder, *free, more as u64);
-        if !has_room.map_err(|error| ShelfError(error.to_string()))? {
-            return Err(ShelfError(format!(
+        if !has_room.map_err(|error| StoreError(error.to_string()))? {
+            return Err(StoreError(format!(
                 "the disk has less than {free} bytes free: media.record_free_bytes"
             )));
         }
@@ -123,11 +123,11 @@ impl Store {
 }
 
 #[async_trait]
-impl Shelf for Store {
-    async fn put(&self, path: &str, bytes: Bytes) -> Result<(), ShelfError> {
+impl RecordingStore for Store {
+    async fn put(&self, path: &str, bytes: Bytes) -> Result<(), StoreError> {
         self.has_room(bytes.len())?;
         let path = self.path(path.split('/'));
         let put = self.store.put(&path, PutPayload::from_bytes(bytes));
-        put.await.map(|_| ()).map_err(|error| ShelfError(error.to_string()))
+        put.await.map(|_| ()).map_err(|error| StoreError(error.to_string()))
     }
 }

@@ -6,7 +6,7 @@ use super::sweep::Swept;
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
 use serde_json::json;
-use sfu::record::Shelf as _;
+use sfu::record::RecordingStore as _;
 use sfu::record::manifest::Manifest;
 
 struct Place {

@@ -12,7 +12,7 @@
 //! What isn't in the table is refused: a service that is added must say whom it is for. Without TLS nobody is anybody, and
 //! everything is allowed: that is for loopback (`grpc.allow_plaintext` says otherwise, loudly).
 //!
-//! A node's number goes with the request (`raft_store::Speaker`, `sfu::Speaker`): whoever serves it can tell whose word it is.
+//! A node's number goes with the request (`raft_store::Speaker`, `sfu::CallerNode`): whoever serves it can tell whose word it is.
 
 use super::{Caller, Identity};
 use std::future::{Ready, ready};
@@ -145,7 +145,7 @@ where
             request
                 .extensions_mut()
                 .insert(raft_store::Speaker(placement::NodeId(node)));
-            request.extensions_mut().insert(sfu::Speaker(node));
+            request.extensions_mut().insert(sfu::CallerNode(node));
         }
         Either::Left(self.inner.call(request))
     }

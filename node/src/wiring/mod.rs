@@ -6,7 +6,7 @@
 //!   router::Chats -----> me? Hall of leading shards : Peer (gRPC)
 //!   router::Streams ---> Media (sfu)  --Up/Down--> commands to the auction's shard, as SYSTEM
 //!                          ^-- set_origin ---------- the auction's stream events
-//!   router::Recordings -> a folder or a bucket <-- Shelf -- Media
+//!   router::Recordings -> a folder or a bucket <-- RecordingStore -- Media
 //!   router::Admin -----> status of both, stop (demo)
 //!   archive <----------- Archivist: what changed in the Host's shards
 //! ```

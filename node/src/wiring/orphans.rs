@@ -63,7 +63,7 @@ pub(crate) async fn speak_for_orphans(host: Host, streams: StreamPort) {
             for (auction, node, stream) in host.streams(*shard).unwrap_or_default() {
                 let (auction, stream) = (auction.as_str(), stream.as_str());
                 let is_orphan = match NodeId(node) == host.node() {
-                    true => is_young && !streams.media.takes_in(auction, stream),
+                    true => is_young && !streams.media.is_origin_of(auction, stream),
                     false => leads && gone.contains(&NodeId(node)),
                 };
                 if is_orphan {

@@ -11,7 +11,7 @@ use futures_util::stream::BoxStream;
 use placement::ClusterMap;
 use router::ports::{Freshness, PortError, Recordings, Shards as _};
 use router::recording::{Init, Mark, Piece, Recording};
-use sfu::record::Stamps;
+use sfu::record::AuctionClock;
 use sfu::record::manifest::{Entry, Manifest};
 use std::io;
 use std::ops::Range;
@@ -58,16 +58,16 @@ impl RecordingPort {
         config: &Config,
         shards: &ShardPort,
         map: &watch::Receiver<Arc<ClusterMap>>,
-    ) -> Option<sfu::record::Recording> {
+    ) -> Option<sfu::record::RecordingOptions> {
         let shelf = self.store.clone().filter(|_| config.media_record)?;
         let stamps = AuctionClocks {
             shards: shards.clone(),
             map: map.clone(),
         };
-        Some(sfu::record::Recording {
+        Some(sfu::record::RecordingOptions {
             node: config.node_id,
-            stamps: Arc::new(stamps),
-            shelf,
+            auction_clock: Arc::new(stamps),
+            store: shelf,
             segment: SEGMENT,
             segment_bytes: SEGMENT_BYTES,
             segments: SEGMENTS,
@@ -184,7 +184,7 @@ impl std::fmt::Debug for AuctionClocks {
     }
 }
 
-impl Stamps for AuctionClocks {
+impl AuctionClock for AuctionClocks {
     fn now(&self, auction: &str) -> Option<u64> {
         let shard = self.map.borrow().shard_of(auction);
         let clock = self.shards.clock(shard)?;

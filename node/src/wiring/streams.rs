@@ -19,7 +19,7 @@ use futures_util::StreamExt as _;
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId};
 use router::ports::{MediaAnswer, MediaCaptured, MediaChoice, PortError, Shards as _, Streams};
-use sfu::{Choice, Media, MediaError, StreamEvent};
+use sfu::{LayerPreference, Media, MediaError, StreamEvent};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -89,7 +89,7 @@ impl StreamPort {
 
     /// Follows each auction whose video this node comes to carry, until the media plane ends.
     pub(crate) async fn follow_all(self) {
-        let mut carried = self.media.carried();
+        let mut carried = self.media.streams_added();
         while carried.changed().await.is_ok() {
             let auctions = self.media.stats();
             for auction in auctions.iter().filter_map(|stats| AuctionId::parse(&stats.auction)) {
@@ -212,7 +212,7 @@ impl StreamPort {
                         EventKind::Stream { node, stream } => {
                             self.media.set_origin(auction.as_str(), node.map(|node| (node, stream.as_str())));
                             if node.is_none() {
-                                self.media.give_up(auction.as_str(), stream.as_str());
+                                self.media.stop_publisher(auction.as_str(), stream.as_str());
                             }
                         }
                         EventKind::Close { .. } => return true,
@@ -263,11 +263,11 @@ impl Streams for StreamPort {
 
     async fn choose(&self, session: &str, choice: MediaChoice) -> Result<(), PortError> {
         let choice = match choice {
-            MediaChoice::Best => Choice::Best,
-            MediaChoice::Rows(rows) => Choice::Rows(rows),
-            MediaChoice::Layer(name) => Choice::Layer(name),
+            MediaChoice::Best => LayerPreference::Best,
+            MediaChoice::Rows(rows) => LayerPreference::MaxHeight(rows),
+            MediaChoice::Layer(name) => LayerPreference::Layer(name),
         };
-        self.media.choose(session, choice).map_err(port_error)
+        self.media.set_layer_preference(session, choice).map_err(port_error)
     }
 
     async fn end(&self, session: &str) -> Result<(), PortError> {
@@ -275,11 +275,11 @@ impl Streams for StreamPort {
     }
 
     fn captured(&self, session: &str) -> Option<MediaCaptured> {
-        let captured = self.media.captured(session)?;
+        let captured = self.media.capture_info(session)?;
         Some(MediaCaptured {
             rtp: captured.rtp,
             rate: captured.rate,
-            legs_us: captured.legs_us,
+            legs_us: captured.delays_us,
         })
     }
 }

@@ -21,13 +21,13 @@ pub(crate) fn server(media: Media) -> RelayServer {
 
 /// Request extension with the calling node's id, taken from its TLS certificate. Without it, callers are not checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Speaker(pub u64);
+pub struct CallerNode(pub u64);
 
 /// A node may manage only its own leases, because a lease determines where the key and the packets are sent.
 fn authorize<T>(request: &Request<T>, node: u64) -> Result<(), Status> {
-    match request.extensions().get::<Speaker>() {
-        Some(Speaker(speaker)) if *speaker != node => Err(Status::permission_denied(format!(
-            "[not_yours] node {speaker} may not manage the leases of node {node}"
+    match request.extensions().get::<CallerNode>() {
+        Some(CallerNode(caller)) if *caller != node => Err(Status::permission_denied(format!(
+            "[not_yours] node {caller} may not manage the leases of node {node}"
         ))),
         _ => Ok(()),
     }

@@ -181,7 +181,7 @@ impl Publication {
             if number >= TRACKS_MAX {
                 return None;
             }
-            let gap = media.options.keyframe_gap.as_millis() as u64;
+            let gap = media.options.keyframe_request_interval.as_millis() as u64;
             let ring = media.options.ring_packets;
             let track = Track::new(number, format.codec, format.fmtp.clone(), ring, gap).with_layer(layer);
             let track = Arc::new(track);
@@ -474,7 +474,7 @@ pub(crate) async fn publish(
     metrics::publishers(1.0);
     // From here on the pin is the publication's; its end takes it away.
     publication.hub.pins.fetch_add(1, Ordering::AcqRel);
-    let times = (media.options.publisher_grace, media.options.handshake_max);
+    let times = (media.options.publisher_grace, media.options.handshake_timeout);
     media
         .tasks
         .spawn(supervise(publication, connection, states, requests_rx, times));

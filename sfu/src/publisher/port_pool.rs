@@ -18,7 +18,7 @@ impl PortPool {
     /// The addresses for the next publisher to bind. `None` if every port in the range is in use.
     pub(crate) fn next(&self, options: &Options) -> Option<Vec<SocketAddr>> {
         let all = |port| {
-            let ips = std::iter::once(options.ip).chain(options.ip_also);
+            let ips = std::iter::once(options.ip).chain(options.secondary_ip);
             ips.map(|ip| SocketAddr::new(ip, port)).collect::<Vec<_>>()
         };
         if options.publisher_port == 0 {
@@ -98,7 +98,7 @@ mod tests {
     #[test]
     fn without_a_range_each_family_binds_an_ephemeral_port() {
         let mut options = options(0, 2);
-        options.ip_also = Some(Ipv6Addr::LOCALHOST.into());
+        options.secondary_ip = Some(Ipv6Addr::LOCALHOST.into());
         let given = PortPool::default().next(&options).unwrap();
         let given: Vec<String> = given.iter().map(ToString::to_string).collect();
         assert_eq!(given, ["127.0.0.1:0", "[::1]:0"]);

@@ -18,5 +18,5 @@ pub(crate) mod setup;
 mod tests;
 pub(crate) mod writer;
 
-pub use setup::{Recording, Stamps};
-pub use writer::{MANIFEST, Shelf, ShelfError};
+pub use setup::{AuctionClock, RecordingOptions};
+pub use writer::{MANIFEST, RecordingStore, StoreError};

@@ -20,7 +20,7 @@ use crate::record::backlog::{Backlog, PushOutcome};
 use crate::record::depacketizer::{Depacketizer, Frame, Packet};
 use crate::record::mp4::BoxError;
 use crate::record::segment::{Limits, Mark, Segment, Segmenter};
-use crate::record::setup::{Recording, RecordingSource, Stamps};
+use crate::record::setup::{AuctionClock, RecordingOptions, RecordingSource};
 use crate::stream::tap::TappedPacket;
 use crate::stream::{LiveStream, MediaClock, Track};
 use std::sync::{Arc, Weak};
@@ -99,7 +99,7 @@ pub(super) struct Recorder {
     buffered: Vec<TappedPacket>,
     buffered_max: usize,
     auction: String,
-    stamps: Arc<dyn Stamps>,
+    auction_clock: Arc<dyn AuctionClock>,
     /// When the auction's clock was last sampled.
     sampled_at_us: i64,
     /// The latest clock sample, until it is attached to a segment.
@@ -110,7 +110,7 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    pub(super) fn new(options: &Recording, subject: &RecordingSource<'_>, clock: MediaClock) -> Recorder {
+    pub(super) fn new(options: &RecordingOptions, subject: &RecordingSource<'_>, clock: MediaClock) -> Recorder {
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Recorder {
             live: Arc::downgrade(subject.live),
@@ -129,7 +129,7 @@ impl Recorder {
             buffered: Vec::new(),
             buffered_max: options.packets,
             auction: subject.auction.to_owned(),
-            stamps: options.stamps.clone(),
+            auction_clock: options.auction_clock.clone(),
             sampled_at_us: i64::MIN,
             mark: None,
             segment_start_us: clock.us(),
@@ -208,7 +208,7 @@ impl Recorder {
             return;
         }
         self.sampled_at_us = now;
-        if let Some(stamp_ms) = self.stamps.now(&self.auction) {
+        if let Some(stamp_ms) = self.auction_clock.now(&self.auction) {
             let at_us = wall_us(self.zero_us, now);
             self.mark = Some(Mark { at_us, stamp_ms });
         }

@@ -10,7 +10,7 @@
 use crate::record::backlog::Backlog;
 use crate::record::manifest::Manifest;
 use crate::record::recorder::Recorder;
-use crate::record::writer::{Shelf, Writer};
+use crate::record::writer::{RecordingStore, Writer};
 use crate::stream::tap::Tap;
 use crate::stream::{LiveStream, MediaClock};
 use std::sync::Arc;
@@ -20,20 +20,20 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 /// Reads the clock that timestamps an auction's events.
-pub trait Stamps: Send + Sync + std::fmt::Debug {
+pub trait AuctionClock: Send + Sync + std::fmt::Debug {
     /// The auction's current time in milliseconds, or `None` if it is unknown or stalled. Must not block.
     fn now(&self, auction: &str) -> Option<u64>;
 }
 
 /// Recording configuration of a node.
 #[derive(Clone, Debug)]
-pub struct Recording {
+pub struct RecordingOptions {
     /// This node's id, for manifests.
     pub node: u64,
     /// Source of auction time.
-    pub stamps: Arc<dyn Stamps>,
+    pub auction_clock: Arc<dyn AuctionClock>,
     /// Where the files are stored.
-    pub shelf: Arc<dyn Shelf>,
+    pub store: Arc<dyn RecordingStore>,
     /// Target segment duration. A segment ends at the first keyframe after it.
     pub segment: Duration,
     /// Maximum segment size. Beyond it, frames are dropped until the next keyframe.
@@ -55,7 +55,7 @@ pub(crate) struct RecordingSource<'a> {
 }
 
 /// Spawns the recorder and writer tasks, unless the stream is already being recorded.
-pub(crate) fn start(options: &Recording, source: RecordingSource<'_>, clock: MediaClock, tasks: &TaskTracker) {
+pub(crate) fn start(options: &RecordingOptions, source: RecordingSource<'_>, clock: MediaClock, tasks: &TaskTracker) {
     let (packets, queue) = mpsc::channel(options.packets.max(16));
     if source.live.tap.set(Tap(packets)).is_err() {
         return;
@@ -63,7 +63,7 @@ pub(crate) fn start(options: &Recording, source: RecordingSource<'_>, clock: Med
     let recorder = Recorder::new(options, &source, clock);
     let backlog = Arc::new(Backlog::new(options.segments));
     let manifest = Manifest::new(options.node, source.auction, &source.live.id);
-    let writer = Writer::new(options.shelf.clone(), manifest);
+    let writer = Writer::new(options.store.clone(), manifest);
     tasks.spawn(writer.run(backlog.clone()));
     let auction = source.auction.to_owned();
     tasks.spawn(async move {

@@ -29,27 +29,27 @@ pub const MANIFEST: &str = "manifest.json";
 /// The store failed to write a file.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct ShelfError(pub String);
+pub struct StoreError(pub String);
 
 /// Storage for recordings, such as a directory or a bucket.
 #[async_trait]
-pub trait Shelf: Send + Sync + std::fmt::Debug {
+pub trait RecordingStore: Send + Sync + std::fmt::Debug {
     /// Writes a complete file, replacing any existing one. `path` is separated by `/`.
-    async fn put(&self, path: &str, bytes: Bytes) -> Result<(), ShelfError>;
+    async fn put(&self, path: &str, bytes: Bytes) -> Result<(), StoreError>;
 }
 
 /// Stores one recording.
 pub(crate) struct Writer {
-    shelf: Arc<dyn Shelf>,
+    store: Arc<dyn RecordingStore>,
     manifest: Manifest,
     /// Initialization segments that are not stored yet.
     inits: Vec<(String, Bytes)>,
 }
 
 impl Writer {
-    pub(crate) fn new(shelf: Arc<dyn Shelf>, manifest: Manifest) -> Writer {
+    pub(crate) fn new(store: Arc<dyn RecordingStore>, manifest: Manifest) -> Writer {
         Writer {
-            shelf,
+            store,
             manifest,
             inits: Vec::new(),
         }
@@ -114,7 +114,7 @@ impl Writer {
         let path = format!("{}/{}/{name}", self.manifest.auction, self.manifest.stream);
         let mut delay = RETRY_DELAY;
         for attempt in 1..=ATTEMPTS {
-            let reason = match tokio::time::timeout(PUT_TIMEOUT, self.shelf.put(&path, bytes.clone())).await {
+            let reason = match tokio::time::timeout(PUT_TIMEOUT, self.store.put(&path, bytes.clone())).await {
                 Ok(Ok(())) => return true,
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => format!("timed out after {} s", PUT_TIMEOUT.as_secs()),
@@ -148,12 +148,12 @@ mod tests {
     }
 
     #[async_trait]
-    impl Shelf for MemoryStore {
-        async fn put(&self, path: &str, bytes: Bytes) -> Result<(), ShelfError> {
+    impl RecordingStore for MemoryStore {
+        async fn put(&self, path: &str, bytes: Bytes) -> Result<(), StoreError> {
             for (pattern, times) in self.failures.lock().iter_mut() {
                 if path.contains(*pattern) && *times > 0 {
                     *times -= 1;
-                    return Err(ShelfError("refused".into()));
+                    return Err(StoreError("refused".into()));
                 }
             }
             self.files.lock().insert(path.into(), bytes);
@@ -177,17 +177,17 @@ mod tests {
     }
 
     async fn check(failures: &[(&'static str, u32)], holes: &[u32], missing: &[u32]) {
-        let shelf = Arc::new(MemoryStore::default());
-        shelf.failures.lock().extend_from_slice(failures);
+        let store = Arc::new(MemoryStore::default());
+        store.failures.lock().extend_from_slice(failures);
         let backlog = Arc::new(Backlog::new(8));
         for number in 1..=3 {
             backlog.push(segment(number, holes.contains(&number)));
         }
         backlog.end();
-        Writer::new(shelf.clone(), Manifest::new(1, "lamp", "s"))
+        Writer::new(store.clone(), Manifest::new(1, "lamp", "s"))
             .run(backlog)
             .await;
-        let files = shelf.files.lock().clone();
+        let files = store.files.lock().clone();
         let manifest: Manifest = serde_json::from_slice(&files["lamp/s/manifest.json"]).unwrap();
         assert!(manifest.complete && files.contains_key("lamp/s/init-0.mp4"));
         for (number, entry) in (1..).zip(&manifest.segments) {

@@ -34,11 +34,11 @@ pub struct TonicControl {
 impl TonicControl {
     /// Connects without TLS. For loopback only.
     pub fn plain() -> TonicControl {
-        TonicControl::dialling(|_, endpoint| endpoint.connect_lazy())
+        TonicControl::with_dialer(|_, endpoint| endpoint.connect_lazy())
     }
 
     /// Connects with `dial`, which is given the node id and its endpoint.
-    pub fn dialling(dial: impl Fn(u64, &Endpoint) -> Channel + Send + Sync + 'static) -> TonicControl {
+    pub fn with_dialer(dial: impl Fn(u64, &Endpoint) -> Channel + Send + Sync + 'static) -> TonicControl {
         TonicControl {
             dial: Box::new(dial),
             channels: Mutex::new(HashMap::new()),

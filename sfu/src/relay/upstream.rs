@@ -412,7 +412,7 @@ impl Upstream {
             };
             if live.track(number).is_none() {
                 let options = &self.context.options;
-                let gap = options.keyframe_gap.as_millis() as u64;
+                let gap = options.keyframe_request_interval.as_millis() as u64;
                 let new = Track::new(number, codec, track.fmtp.clone(), options.ring_packets, gap);
                 live.add(Arc::new(new.with_layer(&track.layer)));
             }

@@ -210,27 +210,27 @@ impl ViewerTimeline {
     }
 
     /// `None` if the track has ended or has no mapping yet.
-    pub(crate) fn captured(&self, clock: MediaClock) -> Option<Captured> {
+    pub(crate) fn capture_info(&self, clock: MediaClock) -> Option<CaptureInfo> {
         let (track, offset) = self.0.lock().clone();
         let track = track.upgrade()?;
         let mapping = track.capture.mapping()?;
-        Some(Captured {
+        Some(CaptureInfo {
             rtp: mapping.rtp(clock.us()).wrapping_add(offset),
             rate: mapping.rate,
-            legs_us: track.capture.delays_us(),
+            delays_us: track.capture.delays_us(),
         })
     }
 }
 
 /// What a viewer needs to compute glass-to-glass delay from its RTP timestamps.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Captured {
+pub struct CaptureInfo {
     /// The RTP timestamp, as the viewer would receive it, of a frame captured right now.
     pub rtp: u32,
     /// RTP clock rate in Hz.
     pub rate: u32,
     /// Delay from capture until a frame is complete at each node on the path: the origin first, this node last.
-    pub legs_us: Vec<u32>,
+    pub delays_us: Vec<u32>,
 }
 
 #[cfg(test)]
@@ -295,16 +295,16 @@ mod tests {
         let track = Arc::new(Track::new(0, Codec::Vp8, String::new(), 64, 0));
         let timeline = ViewerTimeline::default();
         timeline.set(&track, 1_000);
-        assert_eq!(timeline.captured(clock), None);
+        assert_eq!(timeline.capture_info(clock), None);
         track.capture.set(MAPPING, &[]);
         let before = MAPPING.rtp(clock.us());
-        let info = timeline.captured(clock).unwrap();
+        let info = timeline.capture_info(clock).unwrap();
         let after = MAPPING.rtp(clock.us());
         assert!(
             (before..=after).contains(&(info.rtp - 1_000)),
             "{before} {info:?} {after}"
         );
         drop(track);
-        assert_eq!(timeline.captured(clock), None, "the track has ended");
+        assert_eq!(timeline.capture_info(clock), None, "the track has ended");
     }
 }

@@ -35,7 +35,7 @@ fn hub_at(now: u64, counts: &Arc<Counts>, replay_age: Duration) -> Arc<StreamHub
 fn check_joins(name: &str, replay_age: u64, late: u64, expect: RangeInclusive<u64>) {
     let (_, live, _, counts) = hub();
     let options = Options::default();
-    let gap = options.keyframe_gap.as_millis() as u64;
+    let gap = options.keyframe_request_interval.as_millis() as u64;
     let track = Track::new(0, Codec::Vp8, String::new(), options.ring_packets, gap);
     let (mut due, mut requested, mut sequence) = (Vec::new(), 0, 0);
     for now in (0..60_000).step_by(6) {

@@ -17,12 +17,12 @@ const PADDING_MIN_BYTES: i64 = 200;
 
 /// A viewer's upper limit on the simulcast layer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Choice {
+pub enum LayerPreference {
     /// The highest layer that the connection sustains.
     #[default]
     Best,
     /// At most the lowest layer that has this height.
-    Rows(u16),
+    MaxHeight(u16),
     /// At most the layer with this RID.
     Layer(String),
 }
@@ -31,7 +31,7 @@ pub enum Choice {
 pub(crate) struct LayerAllocator {
     selector: Ladder,
     bandwidth: Bandwidth,
-    pub(crate) choice: Choice,
+    pub(crate) preference: LayerPreference,
     /// Layers to drop because the viewer's worker is overloaded.
     pub(crate) shed_layers: u8,
     /// Token bucket of the current probe, and the time of its last refill.
@@ -45,7 +45,7 @@ impl LayerAllocator {
         LayerAllocator {
             selector: Ladder::new(has_twcc),
             bandwidth: Bandwidth::default(),
-            choice: Choice::Best,
+            preference: LayerPreference::Best,
             shed_layers: 0,
             probe_bytes: 0,
             refilled_at_us: 0,
@@ -53,10 +53,10 @@ impl LayerAllocator {
     }
 
     fn limit(&self, live: &LiveStream) -> Wish {
-        match &self.choice {
-            Choice::Best => Wish::Best,
-            Choice::Rows(height) => Wish::Rows(*height),
-            Choice::Layer(name) => {
+        match &self.preference {
+            LayerPreference::Best => Wish::Best,
+            LayerPreference::MaxHeight(height) => Wish::Rows(*height),
+            LayerPreference::Layer(name) => {
                 let tracks = live.tracks.load();
                 let named = tracks.iter().find(|track| track.layer == *name);
                 // An unknown RID sets no limit.

@@ -13,7 +13,7 @@ use crate::signaling::subscriber_answer::NegotiatedMedia;
 use crate::stream::capture_time::ViewerTimeline;
 use crate::stream::{LiveStream, MediaClock, StoredPacket, StreamHub, Track};
 use crate::subscriber::downtrack::{DownTrack, SendContext};
-use crate::subscriber::layer_allocator::{Choice, LayerAllocator};
+use crate::subscriber::layer_allocator::{LayerAllocator, LayerPreference};
 use crate::subscriber::rtcp::{SenderInfo, sender_report};
 use crate::transport::ViewerTransport;
 use forward::feedback::Feedback;
@@ -248,8 +248,8 @@ impl Viewer {
         outcome
     }
 
-    pub(crate) fn set_layer_preference(&mut self, choice: Choice, clock: MediaClock) {
-        self.allocator.choice = choice;
+    pub(crate) fn set_layer_preference(&mut self, preference: LayerPreference, clock: MediaClock) {
+        self.allocator.preference = preference;
         self.select_layer(clock);
     }
 

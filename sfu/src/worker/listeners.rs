@@ -51,7 +51,7 @@ fn bind_error(transport: &str, address: SocketAddr, error: &io::Error) -> io::Er
 impl Listeners {
     pub(crate) fn bind(options: &Options) -> io::Result<Listeners> {
         if options
-            .ip_also
+            .secondary_ip
             .is_some_and(|also| also.is_ipv4() == options.ip.is_ipv4())
         {
             return Err(io::Error::new(
@@ -59,8 +59,8 @@ impl Listeners {
                 "the two media addresses must be of different families (IPv4 and IPv6)",
             ));
         }
-        let v6_only = options.ip_also.is_some();
-        let ips = std::iter::once(options.ip).chain(options.ip_also);
+        let v6_only = options.secondary_ip.is_some();
+        let ips = std::iter::once(options.ip).chain(options.secondary_ip);
         let tcp = match options.tcp_port {
             Some(port) => ips
                 .map(|ip| SocketAddr::new(ip, port))
@@ -74,7 +74,7 @@ impl Listeners {
         };
         Ok(Listeners {
             udp: datagrams(options.ip)?,
-            also: options.ip_also.map(datagrams).transpose()?,
+            also: options.secondary_ip.map(datagrams).transpose()?,
             tcp,
         })
     }
@@ -132,10 +132,10 @@ mod tests {
     const V4: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
     const V6: IpAddr = IpAddr::V6(Ipv6Addr::LOCALHOST);
 
-    fn options(ip: IpAddr, ip_also: Option<IpAddr>, tcp: bool) -> Options {
+    fn options(ip: IpAddr, secondary_ip: Option<IpAddr>, tcp: bool) -> Options {
         Options {
             ip,
-            ip_also,
+            secondary_ip,
             tcp_port: tcp.then_some(0),
             ..Options::default()
         }

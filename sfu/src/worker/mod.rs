@@ -21,7 +21,7 @@ use crate::metrics::{self, ResidenceSampler};
 use crate::net::path::Path;
 use crate::net::send_batch::{Egress, SendBatch};
 use crate::stream::{MediaClock, StreamHub, Wakeup};
-use crate::subscriber::layer_allocator::Choice;
+use crate::subscriber::layer_allocator::LayerPreference;
 use crate::subscriber::rtcp::{self, RtcpMessage};
 use crate::subscriber::{ReadCache, Viewer};
 use crate::transport::{IceCredentials, TransportState};
@@ -60,7 +60,7 @@ pub(crate) enum Input {
         theirs: IceCredentials,
     },
     /// A new simulcast layer preference.
-    SetLayer { viewer: u64, choice: Choice },
+    SetLayer { viewer: u64, preference: LayerPreference },
     /// Closes a viewer's session.
     Close { viewer: u64 },
     /// Stops the worker.
@@ -105,7 +105,7 @@ impl Worker {
             metrics::shed_layers(index, 0);
         }
         Worker {
-            overload: Strain::new(options.stay_max.as_micros() as u64),
+            overload: Strain::new(options.overload_latency.as_micros() as u64),
             index,
             is_handshaker,
             inputs,
@@ -178,13 +178,19 @@ impl Worker {
                     viewer.transport.restart(ours, theirs);
                 }
             }
-            Input::SetLayer { viewer: number, choice } => match self.viewers.get_mut(&number) {
-                Some(viewer) => viewer.set_layer_preference(choice, self.clock),
+            Input::SetLayer {
+                viewer: number,
+                preference,
+            } => match self.viewers.get_mut(&number) {
+                Some(viewer) => viewer.set_layer_preference(preference, self.clock),
                 // The viewer moved to a send worker while this input was queued.
-                None if self.is_handshaker => drop(
-                    self.mux
-                        .send_to_viewer(number, Input::SetLayer { viewer: number, choice }),
-                ),
+                None if self.is_handshaker => drop(self.mux.send_to_viewer(
+                    number,
+                    Input::SetLayer {
+                        viewer: number,
+                        preference,
+                    },
+                )),
                 None => {}
             },
             Input::Close { viewer } => self.close_viewer(viewer, "session deleted"),
@@ -351,8 +357,8 @@ impl Worker {
             if viewer.transport.deadline().is_some_and(|due| due <= now) {
                 viewer.transport.timeout(now, &mut self.send_batch);
             }
-            let late = self.is_handshaker && now >= viewer.created_at + self.options.handshake_max;
-            let silent = !self.is_handshaker && now >= viewer.transport.last_received() + self.options.viewer_silence;
+            let late = self.is_handshaker && now >= viewer.created_at + self.options.handshake_timeout;
+            let silent = !self.is_handshaker && now >= viewer.transport.last_received() + self.options.viewer_timeout;
             if viewer.transport.state() == TransportState::Closed || late || silent {
                 gone.push(*number);
             } else if !self.is_handshaker {

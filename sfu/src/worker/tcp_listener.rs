@@ -92,17 +92,17 @@ async fn serve(stream: TcpStream, path: Path, connection: &Connection, mux: &Vie
     tokio::select! {
         () = connection.stop.cancelled() => {}
         () = read(reader, path, connection, mux, options) => {}
-        () = write(writer, connection, options.viewer_silence) => {}
+        () = write(writer, connection, options.viewer_timeout) => {}
     }
 }
 
 /// Dispatches frames until the peer closes, times out or sends an oversized frame.
 async fn read(mut reader: OwnedReadHalf, path: Path, connection: &Connection, mux: &ViewerMux, options: &Options) {
-    let handshake_deadline = Instant::now() + options.handshake_max;
+    let handshake_deadline = Instant::now() + options.handshake_timeout;
     let mut frame = vec![0; DATAGRAM_MAX];
     loop {
         let until = if connection.authenticated.load(Ordering::Relaxed) {
-            Instant::now() + options.viewer_silence
+            Instant::now() + options.viewer_timeout
         } else {
             handshake_deadline
         };

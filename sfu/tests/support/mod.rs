@@ -176,7 +176,7 @@ impl Node {
             region: region.into(),
             publisher_grace: Duration::from_millis(500),
             // With two workers, any test with two viewers uses two threads.
-            lanes: 2,
+            send_threads: 2,
             ..Options::default()
         };
         Node::start_as(options, control).await
