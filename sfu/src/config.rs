@@ -56,7 +56,7 @@ pub struct Options {
     pub viewer_timeout: Duration,
     /// Timeout for the ICE and DTLS handshake.
     pub handshake_timeout: Duration,
-    /// A stream goes down once its publisher's ICE has been disconnected for this long.
+    /// The stream goes down when its publisher has sent no STUN, RTP or RTCP for 2 s plus this long.
     pub publisher_grace: Duration,
     /// Lifetime of a relay's subscription without renewal.
     pub lease: Duration,

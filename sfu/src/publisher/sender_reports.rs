@@ -4,6 +4,7 @@
 //! accurate.
 
 use crate::stream::capture_time::UplinkTiming;
+use parking_lot::Mutex;
 use rtc::interceptor::{Interceptor, Packet, Slot, StreamInfo, TaggedPacket};
 use rtc::rtcp::sender_report::SenderReport;
 use rtc::sansio::Protocol;
@@ -27,17 +28,22 @@ pub(crate) async fn round_trip(connection: &Arc<dyn PeerConnection>) -> Option<D
     Duration::try_from_secs_f64(took).ok()
 }
 
-/// Passes incoming sender reports to an `UplinkTiming`.
+/// Arrival time of the publisher's latest RTP or RTCP packet. Interceptors see only packets that SRTP has authenticated.
+pub(crate) type LastPacket = Arc<Mutex<Option<Instant>>>;
+
+/// Passes incoming sender reports to an `UplinkTiming`, and records when the last packet arrived.
 pub(crate) struct SenderReportInterceptor {
     uplink: Arc<UplinkTiming>,
+    last_packet: LastPacket,
     incoming: VecDeque<TaggedPacket>,
     outgoing: VecDeque<TaggedPacket>,
 }
 
 impl SenderReportInterceptor {
-    pub(crate) fn new(uplink: Arc<UplinkTiming>) -> SenderReportInterceptor {
+    pub(crate) fn new(uplink: Arc<UplinkTiming>, last_packet: LastPacket) -> SenderReportInterceptor {
         SenderReportInterceptor {
             uplink,
+            last_packet,
             incoming: VecDeque::new(),
             outgoing: VecDeque::new(),
         }
@@ -52,6 +58,7 @@ impl Protocol<TaggedPacket, TaggedPacket, ()> for SenderReportInterceptor {
     type Time = Instant;
 
     fn handle_read(&mut self, message: TaggedPacket) -> Result<(), Error> {
+        *self.last_packet.lock() = Some(message.now);
         if let Packet::Rtcp(packets) = &message.message.packet {
             for report in packets
                 .iter()
