@@ -64,7 +64,7 @@ pub enum StreamEvent {
         /// The stream's id, new for each publication.
         stream: String,
     },
-    /// The publisher ended its session or was disconnected for `publisher_grace`, and no other has taken over.
+    /// The publisher ended its session or timed out, and no other has taken over.
     Down {
         /// The auction.
         auction: String,

@@ -1,18 +1,17 @@
-//! The seller's side: WHIP in, by the `webrtc` crate's peer connection.
+//! WHIP ingest (RFC 9725): receives a publisher's tracks over a `webrtc` peer connection and pushes them into its hub.
 //!
 //! ```text
 //!   offer --> peer connection --> answer
-//!                  |-- task per medium: packet --> stage.push; the first packet makes the stream live
-//!                  '-- supervisor: lost for `publisher_grace`, ended, taken over --> the stream goes down
+//!                  |-- one task per media section: packet --> hub.push; the first packet makes the stream live
+//!                  '-- supervisor: timed out, deleted or replaced --> the stream goes down
 //! ```
 //!
-//! One publisher costs a peer connection with its own socket and tasks: there are few. The stream is announced by its first
-//! packet, not by its handshake, so 'up' means that there is something to see. A second publisher of an auction takes
-//! over at *its* first packet; until then viewers keep the first one's pictures.
+//! Publishers are few, so each gets a full peer connection with its own socket and tasks. A stream is reported as up at
+//! its first packet, not after the handshake, so that there is media to show. A second publisher for the same auction
+//! takes over at its own first packet; until then viewers receive the first one.
 //!
-//! A picture that is sent in several sizes at once (simulcast) comes as one medium with several sources, told apart by the name that each
-//! has in its first packets (RID). Each becomes a track of its own. Retransmissions have no streams of their own here: the answer takes none,
-//! so they come as the packets that they are, and need no names.
+//! Simulcast arrives as one media section with several SSRCs, identified by the RID in their first packets. Each
+//! becomes a track. The answer does not accept RTX, so retransmissions use the original SSRC and need no RID.
 
 use crate::error::unavailable;
 use crate::media::Inner;
@@ -48,28 +47,28 @@ use webrtc::peer_connection::{
     SettingEngineBuilder, configure_rtcp_reports, configure_simulcast_extension_headers, configure_twcc_receiver_only,
 };
 
-/// Between two looks for missing packets; the crate's default of 100 ms is a visible freeze.
+/// Interval of the NACK generator. The library's default of 100 ms causes a visible freeze.
 const NACK_INTERVAL: Duration = Duration::from_millis(20);
-/// Asks for one packet before it is given up.
+/// Maximum NACKs per missing packet.
 const NACKS_MAX: u16 = 10;
-/// Between two looks at the round trip to a publisher.
+/// Interval between samples of the round trip to a publisher.
 const RTT_INTERVAL: Duration = Duration::from_secs(2);
 /// Time without STUN after which ICE reports `Disconnected`. `publisher_grace` starts after it.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Asks the seller for keyframes; the gate is the track's.
+/// Passes keyframe requests, already throttled by the track, to the supervisor.
 struct PublisherSource {
     keyframe_requests: mpsc::Sender<u8>,
 }
 
 impl KeyframeSource for PublisherSource {
     fn request_keyframe(&self, track: u8) {
-        // Full: an ask is on its way already.
+        // If the queue is full, requests are already pending.
         let _ = self.keyframe_requests.try_send(track);
     }
 }
 
-/// What the tracks of one publication share.
+/// State shared by the tasks of one publisher.
 struct Publication {
     media: Weak<Inner>,
     hub: Arc<StreamHub>,
@@ -82,12 +81,12 @@ struct Publication {
     last_packet: LastPacket,
     live: Mutex<Option<Arc<LiveStream>>>,
     keyframe_requests: mpsc::Sender<u8>,
-    /// Whom to ask for a keyframe of a track.
+    /// By track number: the remote track and SSRC to send a PLI to.
     remotes: Mutex<HashMap<u8, (Arc<dyn TrackRemote>, u32)>>,
     stop: CancellationToken,
 }
 
-/// One source of a medium: the whole of it, or a layer.
+/// One SSRC of a media section: its only stream, or a simulcast layer.
 struct IncomingTrack {
     ssrc: u32,
     live: Arc<LiveStream>,
@@ -138,7 +137,7 @@ impl Publication {
                 Some(index) => index,
                 None => {
                     let layer = remote.rid(ssrc).await.unwrap_or_default();
-                    // A second source without a name, or more than there can be.
+                    // Several SSRCs in one section are accepted only if all have a RID.
                     let fits = sources.is_empty() || !(layer.is_empty() || sources[0].track.layer.is_empty());
                     let source = match fits {
                         true => {
@@ -166,8 +165,8 @@ impl Publication {
         }
     }
 
-    /// The first packet of a track: the track joins the stream, and the first of all makes it live. `layer`: its name, if it is one of
-    /// several.
+    /// Creates a track for a new SSRC. The first track makes the stream live. `layer` is the RID, or empty without
+    /// simulcast.
     async fn add_track(
         &self,
         remote: &Arc<dyn TrackRemote>,
@@ -265,7 +264,7 @@ impl Publication {
             .is_some_and(|p| p.session == self.session)
     }
 
-    /// The publisher is gone; `reason` is for the log.
+    /// Removes the publisher, and reports its stream as down unless another has replaced it. `reason` is logged.
     async fn end(&self, reason: &str) {
         self.stop.cancel();
         let current = {
@@ -397,7 +396,7 @@ async fn build(
     let registry = configure_rtcp_reports(registry);
     let registry = configure_twcc_receiver_only(registry, &mut engine).map_err(unavailable)?;
     let settings = SettingEngineBuilder::new()
-        // It is on by default, opens a multicast socket per connection, and fails where there is no multicast route.
+        // mDNS is on by default. It opens a multicast socket per connection and fails without a multicast route.
         .with_multicast_dns_mode(rtc::ice::mdns::MulticastDnsMode::Disabled)
         .with_include_loopback_candidate(true)
         .with_ice_timeouts(
@@ -424,7 +423,7 @@ async fn build(
     Ok(Arc::new(connection))
 }
 
-/// Answers a publisher's first offer: with a receiver for each medium.
+/// Adds a receive-only transceiver per media section and answers the initial offer.
 async fn negotiate(negotiation: &Negotiation, offer: &str, kinds: &[RtpCodecKind]) -> Result<String, MediaError> {
     for kind in kinds {
         let init = RTCRtpTransceiverInit {
@@ -437,7 +436,7 @@ async fn negotiate(negotiation: &Negotiation, offer: &str, kinds: &[RtpCodecKind
     negotiation.answer(offer).await
 }
 
-/// Takes a seller's offer for a stage, which the caller has pinned.
+/// Answers a WHIP offer and starts the publisher's supervisor. The caller must have pinned `hub`.
 pub(crate) async fn publish(
     media: &Arc<Inner>,
     hub: Arc<StreamHub>,
@@ -486,7 +485,7 @@ pub(crate) async fn publish(
     let publisher = Publisher::new(negotiation, publication.stop.clone(), offer, &parsed);
     media.publishers.lock().insert(session.clone(), Arc::new(publisher));
     metrics::publishers(1.0);
-    // From here on the pin is the publication's; its end takes it away.
+    // The publication holds its own pin, which `Publication::end` releases.
     publication.hub.pins.fetch_add(1, Ordering::AcqRel);
     let times = (media.options.publisher_grace, media.options.handshake_timeout);
     media
