@@ -1,19 +1,19 @@
-//! The media plane from outside: nodes in one process, real sockets, and peers that send and watch (`support`).
+//! Integration tests of the SFU: several nodes in one process, with real sockets and WebRTC peers.
 //!
-//! One program for all files here, so that what they share is compiled and linked once. `cargo test -p sfu NAME::` runs one file.
+//! All files form one binary, so that `support` is compiled and linked once. `cargo test -p sfu NAME::` runs one file.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-mod capture;
-mod cascade;
-mod doors;
-mod hop;
-mod insider;
-mod layers;
+mod ice;
+mod impaired_network;
+mod interop;
+mod lip_sync;
+mod malformed;
+mod misbehaving_viewer;
 mod one_node;
-mod peers;
 mod record;
 mod relay;
-mod rubbish;
+mod relay_failover;
+mod simulcast;
 mod support;
-mod weather;
+mod trunk_loss;

@@ -1,100 +1,101 @@
-//! Segments on their way to a store: so many with their bytes, and of the others only what they were.
+//! The bounded queue of segments between the recorder and the writer.
 //!
-//! Who cuts never waits for who stores. A segment that finds no room loses its bytes, stays in its place as a hole, and the
-//! manifest tells it. Holes that adjoin are one, so a store that is away for a night costs no memory.
+//! The recorder never blocks on the store. If the queue is full, a segment's data is dropped and a placeholder remains,
+//! so that the manifest lists the gap. Adjacent placeholders are merged, so a long store outage uses no additional
+//! memory.
 
 use crate::record::segment::Segment;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use tokio::sync::Notify;
 
-/// Segments and holes that may wait; a seller whose tracks change all the time gets here, and its recording ends.
-const WAITING_MAX: usize = 1_024;
+/// Maximum queued segments and placeholders. Reaching it, which takes constantly changing tracks, ends the recording.
+const QUEUE_MAX: usize = 1_024;
 
 #[derive(Debug, Default)]
-struct Held {
+struct BacklogState {
     waiting: VecDeque<Segment>,
-    /// Those that have their bytes.
-    whole: usize,
+    /// Queued segments that still have their data.
+    with_data: usize,
     ended: bool,
 }
 
-/// What became of a segment.
+/// The result of queueing a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Room {
-    /// It waits to be stored.
+pub(crate) enum PushOutcome {
+    /// Queued with its data.
     Kept,
-    /// It is a hole now.
+    /// Queued as a placeholder.
     Dropped,
-    /// The recording is over.
+    /// Rejected, because the recording has ended.
     Ended,
 }
 
-/// The queue between cutting and storing.
+/// A queue of segments with one producer and one consumer.
 #[derive(Debug)]
 pub(crate) struct Backlog {
     bound: usize,
-    held: Mutex<Held>,
-    news: Notify,
+    state: Mutex<BacklogState>,
+    notify: Notify,
 }
 
 impl Backlog {
-    /// `bound`: segments that may wait with their bytes.
+    /// `bound` is the maximum number of segments queued with their data.
     pub(crate) fn new(bound: usize) -> Backlog {
         Backlog {
             bound: bound.max(1),
-            held: Mutex::default(),
-            news: Notify::new(),
+            state: Mutex::default(),
+            notify: Notify::new(),
         }
     }
 
-    /// Takes a segment; never waits.
-    pub(crate) fn push(&self, mut segment: Segment) -> Room {
-        let mut held = self.held.lock();
-        if held.ended || held.waiting.len() >= WAITING_MAX {
-            held.ended = true;
-            self.news.notify_one();
-            return Room::Ended;
+    /// Queues a segment without blocking.
+    pub(crate) fn push(&self, mut segment: Segment) -> PushOutcome {
+        let mut state = self.state.lock();
+        if state.ended || state.waiting.len() >= QUEUE_MAX {
+            state.ended = true;
+            self.notify.notify_one();
+            return PushOutcome::Ended;
         }
-        let room = if held.whole < self.bound {
-            held.whole += 1;
-            Room::Kept
+        let outcome = if state.with_data < self.bound {
+            state.with_data += 1;
+            PushOutcome::Kept
         } else {
             segment.bytes = Vec::new();
-            Room::Dropped
+            PushOutcome::Dropped
         };
-        match held.waiting.back_mut() {
-            Some(last) if room == Room::Dropped && last.bytes.is_empty() && segment.init.is_none() => {
+        match state.waiting.back_mut() {
+            Some(last) if outcome == PushOutcome::Dropped && last.bytes.is_empty() && segment.init.is_none() => {
                 last.duration_us = (segment.start_us + segment.duration_us).saturating_sub(last.start_us);
                 last.mark = segment.mark.or(last.mark);
             }
-            _ => held.waiting.push_back(segment),
+            _ => state.waiting.push_back(segment),
         }
-        drop(held);
-        self.news.notify_one();
-        room
+        drop(state);
+        self.notify.notify_one();
+        outcome
     }
 
-    /// Nothing comes any more.
+    /// Closes the queue. Queued segments can still be read.
     pub(crate) fn end(&self) {
-        self.held.lock().ended = true;
-        self.news.notify_one();
+        self.state.lock().ended = true;
+        self.notify.notify_one();
     }
 
     fn pop(&self) -> Result<Segment, bool> {
-        let mut held = self.held.lock();
-        let segment = held.waiting.pop_front().ok_or(held.ended)?;
-        held.whole -= usize::from(!segment.bytes.is_empty());
+        let mut state = self.state.lock();
+        let segment = state.waiting.pop_front().ok_or(state.ended)?;
+        state.with_data -= usize::from(!segment.bytes.is_empty());
         Ok(segment)
     }
 
-    /// The next in order; none: it was the last. For one reader.
+    /// The next segment, or `None` once the queue is closed and empty.
     pub(crate) async fn next(&self) -> Option<Segment> {
         loop {
             match self.pop() {
                 Ok(segment) => return Some(segment),
                 Err(true) => return None,
-                Err(false) => self.news.notified().await,
+                Err(false) => self.notify.notified().await,
             }
         }
     }
@@ -120,20 +121,26 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_finds_no_room_is_one_hole_in_its_place() {
+    async fn overflowing_segments_merge_into_one_placeholder() {
         let backlog = Backlog::new(2);
-        let pushed: Vec<Room> = (1..=5).map(|n| backlog.push(segment(n, n == 1))).collect();
+        let pushed: Vec<PushOutcome> = (1..=5).map(|n| backlog.push(segment(n, n == 1))).collect();
         assert_eq!(
             pushed,
-            [Room::Kept, Room::Kept, Room::Dropped, Room::Dropped, Room::Dropped]
+            [
+                PushOutcome::Kept,
+                PushOutcome::Kept,
+                PushOutcome::Dropped,
+                PushOutcome::Dropped,
+                PushOutcome::Dropped
+            ]
         );
-        // New tracks: their initialization file must not get lost with the segment.
-        assert_eq!(backlog.push(segment(6, true)), Room::Dropped);
+        // A segment with a new initialization segment is not merged, so that the latter is kept.
+        assert_eq!(backlog.push(segment(6, true)), PushOutcome::Dropped);
         let first = backlog.next().await;
         assert_eq!(first.map(|s| (s.number, s.bytes.len())), Some((1, 1)));
-        assert_eq!(backlog.push(segment(7, false)), Room::Kept);
+        assert_eq!(backlog.push(segment(7, false)), PushOutcome::Kept);
         backlog.end();
-        assert_eq!(backlog.push(segment(8, false)), Room::Ended);
+        assert_eq!(backlog.push(segment(8, false)), PushOutcome::Ended);
         let mut rest = Vec::new();
         while let Some(s) = backlog.next().await {
             rest.push((s.number, s.start_us, s.duration_us, s.init.is_some(), s.bytes.len()));
@@ -150,11 +157,11 @@ mod tests {
     }
 
     #[test]
-    fn holes_have_a_bound_too() {
+    fn placeholders_are_bounded() {
         let backlog = Backlog::new(1);
         let kept = (1..)
-            .take_while(|n| backlog.push(segment(*n, true)) != Room::Ended)
+            .take_while(|n| backlog.push(segment(*n, true)) != PushOutcome::Ended)
             .count();
-        assert_eq!(kept, WAITING_MAX);
+        assert_eq!(kept, QUEUE_MAX);
     }
 }

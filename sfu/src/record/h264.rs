@@ -1,6 +1,7 @@
-//! What a recording must know of H.264: RTP payloads to units (RFC 6184), parameter sets, the picture's size.
+//! H.264 depacketization (RFC 6184): converts RTP payloads to length-prefixed NAL units and collects parameter sets.
 //!
-//! Why not `rtc`'s depacketizer: version 0.21.1 indexes past the end of a cut STAP-A, and it keeps no parameter sets.
+//! The depacketizer of `rtc` 0.21.1 is not used because it indexes out of bounds on a truncated STAP-A and does not
+//! keep parameter sets.
 
 const IDR: u8 = 5;
 const SPS: u8 = 7;
@@ -9,27 +10,27 @@ const DELIMITER: u8 = 9;
 const STAP_A: u8 = 24;
 const FU_A: u8 = 28;
 
-/// The newest sequence and picture parameter sets; empty until they came.
+/// The latest sequence and picture parameter sets. Each is empty until received.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Sets {
-    /// Sequence parameter set, its unit header included.
+pub struct ParameterSets {
+    /// Sequence parameter set, including its NAL header.
     pub sps: Vec<u8>,
-    /// Picture parameter set, its unit header included.
+    /// Picture parameter set, including its NAL header.
     pub pps: Vec<u8>,
 }
 
-/// A picture's units, each with its length before it.
+/// One frame's length-prefixed NAL units.
 #[derive(Debug, Default)]
-pub(super) struct Picture {
+pub(super) struct AccessUnit {
     pub(super) bytes: Vec<u8>,
     pub(super) idr: bool,
-    /// Where the unit begins whose fragments are coming; its length is written with the last of them.
+    /// Offset of the FU-A unit under assembly. Its length is written with the last fragment.
     fragment: Option<usize>,
 }
 
-impl Picture {
-    /// Adds a payload's units; none: it can't be read.
-    pub(super) fn append(&mut self, payload: &[u8], sets: &mut Sets) -> Option<()> {
+impl AccessUnit {
+    /// Appends a payload's NAL units. Returns `None` if it is malformed.
+    pub(super) fn append(&mut self, payload: &[u8], sets: &mut ParameterSets) -> Option<()> {
         let first = *payload.first()?;
         match first & 0x1f {
             1..=23 => self.unit(payload, sets),
@@ -67,7 +68,7 @@ impl Picture {
         Some(())
     }
 
-    fn unit(&mut self, unit: &[u8], sets: &mut Sets) -> Option<()> {
+    fn unit(&mut self, unit: &[u8], sets: &mut ParameterSets) -> Option<()> {
         if self.fragment.is_some() {
             return None;
         }
@@ -85,117 +86,8 @@ impl Picture {
         Some(())
     }
 
-    /// No unit is cut short.
-    pub(super) fn is_whole(&self) -> bool {
+    /// Whether no fragmented unit is left unfinished.
+    pub(super) fn is_complete(&self) -> bool {
         self.fragment.is_none()
     }
-}
-
-/// Bits of a parameter set, most significant first.
-struct Bits<'a> {
-    bytes: &'a [u8],
-    at: usize,
-}
-
-impl Bits<'_> {
-    fn bit(&mut self) -> Option<u32> {
-        let byte = *self.bytes.get(self.at / 8)?;
-        let bit = byte >> (7 - self.at % 8) & 1;
-        self.at += 1;
-        Some(u32::from(bit))
-    }
-
-    fn bits(&mut self, count: u32) -> Option<u32> {
-        (0..count).try_fold(0, |value: u32, _| Some(value << 1 | self.bit()?))
-    }
-
-    /// Unsigned Exp-Golomb; a signed one has the same length.
-    fn number(&mut self) -> Option<u32> {
-        let mut zeros = 0;
-        while self.bit()? == 0 {
-            zeros += 1;
-            if zeros > 24 {
-                return None;
-            }
-        }
-        Some((1 << zeros) - 1 + self.bits(zeros)?)
-    }
-
-    fn signed(&mut self) -> Option<i32> {
-        let number = self.number()? as i32;
-        Some(if number % 2 == 0 { -(number / 2) } else { number / 2 + 1 })
-    }
-
-    fn scaling_list(&mut self, length: usize) -> Option<()> {
-        let (mut last, mut next) = (8i32, 8i32);
-        for _ in 0..length {
-            if next != 0 {
-                next = (last + self.signed()?).rem_euclid(256);
-            }
-            last = if next == 0 { last } else { next };
-        }
-        Some(())
-    }
-}
-
-/// Width and height that a sequence parameter set gives, cropped.
-pub fn size(sps: &[u8]) -> Option<(u16, u16)> {
-    let mut bytes = Vec::with_capacity(sps.len());
-    for &byte in sps.get(1..)? {
-        // Emulation prevention: 00 00 03.
-        if !(byte == 3 && bytes.ends_with(&[0, 0])) {
-            bytes.push(byte);
-        }
-    }
-    let mut bits = Bits { bytes: &bytes, at: 24 };
-    let profile = *bytes.first()?;
-    bits.number()?;
-    let mut chroma = 1;
-    if [100, 110, 122, 244, 44, 83, 86, 118, 128].contains(&profile) {
-        chroma = bits.number()?;
-        if chroma == 3 {
-            bits.bit()?;
-        }
-        bits.number()?;
-        bits.number()?;
-        bits.bit()?;
-        if bits.bit()? == 1 {
-            for list in 0..if chroma == 3 { 12 } else { 8 } {
-                if bits.bit()? == 1 {
-                    bits.scaling_list(if list < 6 { 16 } else { 64 })?;
-                }
-            }
-        }
-    }
-    bits.number()?;
-    match bits.number()? {
-        0 => drop(bits.number()?),
-        1 => {
-            bits.bit()?;
-            bits.number()?;
-            bits.number()?;
-            for _ in 0..bits.number()?.min(255) {
-                bits.number()?;
-            }
-        }
-        _ => {}
-    }
-    bits.number()?;
-    bits.bit()?;
-    let (width, rows) = ((bits.number()? + 1) * 16, bits.number()? + 1);
-    let frames = bits.bit()?;
-    if frames == 0 {
-        bits.bit()?;
-    }
-    bits.bit()?;
-    let height = rows.checked_mul(16 * (2 - frames))?;
-    let (mut cut_x, mut cut_y) = (0, 0);
-    if bits.bit()? == 1 {
-        let unit_x = if chroma == 1 || chroma == 2 { 2 } else { 1 };
-        let unit_y = (if chroma == 1 { 2 } else { 1 }) * (2 - frames);
-        cut_x = bits.number()?.checked_add(bits.number()?)?.checked_mul(unit_x)?;
-        cut_y = bits.number()?.checked_add(bits.number()?)?.checked_mul(unit_y)?;
-    }
-    let fits = |whole: u32, cut: u32| u16::try_from(whole.checked_sub(cut)?).ok().filter(|size| *size > 0);
-    Some((fits(width, cut_x)?, fits(height, cut_y)?))
 }

@@ -1,12 +1,12 @@
-//! Segments into a store, in order, each followed by the manifest that names it.
+//! Writes a recording's segments to the store in order, and updates the manifest after each.
 //!
 //! ```text
 //!   AUCTION/STREAM/init-0.mp4  000001.m4s  000002.m4s  …  manifest.json
 //! ```
 //!
-//! What the store doesn't take after some tries is told in the manifest as missing, and the next segment is tried. An
-//! initialization file is tried until it is there: what needs it is of no use without it. The manifest is put after what it
-//! names, so whoever reads it finds the files.
+//! A segment that fails all attempts is marked as missing, and the writer moves on. An initialization segment is
+//! retried before every later segment, since they depend on it. The manifest is written after the files it lists, so
+//! readers always find them.
 
 use crate::metrics::{self, Recorded};
 use crate::record::backlog::Backlog;
@@ -17,46 +17,45 @@ use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A file's tries before it is given up.
-const TRIES: u32 = 5;
-/// The first pause between two tries; each next is twice as long.
-const PAUSE: Duration = Duration::from_millis(100);
-/// A try that takes longer has failed.
-const PUT_MAX: Duration = Duration::from_secs(10);
-/// The manifest's name.
+/// Attempts per file.
+const ATTEMPTS: u32 = 5;
+/// Delay before the first retry. It doubles with each further one.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Timeout of one attempt.
+const PUT_TIMEOUT: Duration = Duration::from_secs(10);
+/// File name of the manifest.
 pub const MANIFEST: &str = "manifest.json";
 
-/// A store refused a file, or said nothing.
+/// The store failed to write a file.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct ShelfError(pub String);
+pub struct StoreError(pub String);
 
-/// Where recordings lie.
+/// Storage for recordings, such as a directory or a bucket.
 #[async_trait]
-pub trait Shelf: Send + Sync + std::fmt::Debug {
-    /// Puts a file whole, in place of what had its name. Folders in `path` end in `/`.
-    async fn put(&self, path: &str, bytes: Bytes) -> Result<(), ShelfError>;
+pub trait RecordingStore: Send + Sync + std::fmt::Debug {
+    /// Writes a complete file, replacing any existing one. `path` is separated by `/`.
+    async fn put(&self, path: &str, bytes: Bytes) -> Result<(), StoreError>;
 }
 
 /// Stores one recording.
 pub(crate) struct Writer {
-    shelf: Arc<dyn Shelf>,
+    store: Arc<dyn RecordingStore>,
     manifest: Manifest,
-    /// Initialization files that aren't stored yet.
+    /// Initialization segments that are not stored yet.
     inits: Vec<(String, Bytes)>,
 }
 
 impl Writer {
-    /// An empty recording.
-    pub(crate) fn new(shelf: Arc<dyn Shelf>, manifest: Manifest) -> Writer {
+    pub(crate) fn new(store: Arc<dyn RecordingStore>, manifest: Manifest) -> Writer {
         Writer {
-            shelf,
+            store,
             manifest,
             inits: Vec::new(),
         }
     }
 
-    /// Stores what comes until there is no more.
+    /// Stores segments until the backlog ends, then marks the manifest complete.
     pub(crate) async fn run(mut self, backlog: Arc<Backlog>) {
         while let Some(segment) = backlog.next().await {
             self.add(segment).await;
@@ -64,9 +63,9 @@ impl Writer {
         if self.manifest.segments.is_empty() {
             return;
         }
-        self.inits_are_there().await;
+        self.store_inits().await;
         self.manifest.complete = true;
-        self.tell().await;
+        self.store_manifest().await;
     }
 
     async fn add(&mut self, segment: Segment) {
@@ -77,7 +76,7 @@ impl Writer {
             }
             let outcome = if bytes.is_empty() {
                 Recorded::Dropped
-            } else if self.inits_are_there().await && self.put(&name, bytes.into()).await {
+            } else if self.store_inits().await && self.put(&name, bytes.into()).await {
                 Recorded::Stored
             } else {
                 Recorded::Failed
@@ -87,10 +86,10 @@ impl Writer {
                 self.manifest.missed(&name);
             }
         }
-        self.tell().await;
+        self.store_manifest().await;
     }
 
-    async fn inits_are_there(&mut self) -> bool {
+    async fn store_inits(&mut self) -> bool {
         while let Some((name, bytes)) = self.inits.first().cloned() {
             if !self.put(&name, bytes).await {
                 return false;
@@ -100,32 +99,32 @@ impl Writer {
         true
     }
 
-    async fn tell(&self) {
+    async fn store_manifest(&self) {
         match serde_json::to_vec(&self.manifest) {
             Ok(bytes) => {
-                // If it isn't taken, the next one says all of it, too.
+                // A failure is harmless, as the next manifest supersedes this one.
                 let _ = self.put(MANIFEST, bytes.into()).await;
             }
-            Err(error) => tracing::error!(%error, "a recording's manifest can't be written"),
+            Err(error) => tracing::error!(%error, "cannot serialize a recording's manifest"),
         }
     }
 
-    /// False: given up.
+    /// Writes a file with retries. Returns false if all attempts failed.
     async fn put(&self, name: &str, bytes: Bytes) -> bool {
         let path = format!("{}/{}/{name}", self.manifest.auction, self.manifest.stream);
-        let mut pause = PAUSE;
-        for tried in 1..=TRIES {
-            let why = match tokio::time::timeout(PUT_MAX, self.shelf.put(&path, bytes.clone())).await {
+        let mut delay = RETRY_DELAY;
+        for attempt in 1..=ATTEMPTS {
+            let reason = match tokio::time::timeout(PUT_TIMEOUT, self.store.put(&path, bytes.clone())).await {
                 Ok(Ok(())) => return true,
                 Ok(Err(error)) => error.to_string(),
-                Err(_) => format!("no answer within {} s", PUT_MAX.as_secs()),
+                Err(_) => format!("timed out after {} s", PUT_TIMEOUT.as_secs()),
             };
-            tracing::debug!(path, tried, why, "the store didn't take a recording's file");
-            if tried == TRIES {
-                tracing::warn!(path, why, "a recording's file is given up");
+            tracing::debug!(path, attempt, reason, "storing a recording file failed");
+            if attempt == ATTEMPTS {
+                tracing::warn!(path, reason, "cannot store a recording file; giving up");
             } else {
-                tokio::time::sleep(pause).await;
-                pause *= 2;
+                tokio::time::sleep(delay).await;
+                delay *= 2;
             }
         }
         false
@@ -141,20 +140,20 @@ mod tests {
     use parking_lot::Mutex;
     use std::collections::BTreeMap;
 
-    /// Keeps files; refuses those whose name has a word of `refuses`, so many times.
+    /// An in-memory store. Each `failures` entry fails that many writes to paths that contain its text.
     #[derive(Debug, Default)]
-    struct Folder {
+    struct MemoryStore {
         files: Mutex<BTreeMap<String, Bytes>>,
-        refuses: Mutex<Vec<(&'static str, u32)>>,
+        failures: Mutex<Vec<(&'static str, u32)>>,
     }
 
     #[async_trait]
-    impl Shelf for Folder {
-        async fn put(&self, path: &str, bytes: Bytes) -> Result<(), ShelfError> {
-            for (word, times) in self.refuses.lock().iter_mut() {
-                if path.contains(*word) && *times > 0 {
+    impl RecordingStore for MemoryStore {
+        async fn put(&self, path: &str, bytes: Bytes) -> Result<(), StoreError> {
+            for (pattern, times) in self.failures.lock().iter_mut() {
+                if path.contains(*pattern) && *times > 0 {
                     *times -= 1;
-                    return Err(ShelfError("refused".into()));
+                    return Err(StoreError("refused".into()));
                 }
             }
             self.files.lock().insert(path.into(), bytes);
@@ -177,23 +176,23 @@ mod tests {
         }
     }
 
-    async fn check(refuses: &[(&'static str, u32)], holes: &[u32], missing: &[u32]) {
-        let shelf = Arc::new(Folder::default());
-        shelf.refuses.lock().extend_from_slice(refuses);
+    async fn check(failures: &[(&'static str, u32)], holes: &[u32], missing: &[u32]) {
+        let store = Arc::new(MemoryStore::default());
+        store.failures.lock().extend_from_slice(failures);
         let backlog = Arc::new(Backlog::new(8));
         for number in 1..=3 {
             backlog.push(segment(number, holes.contains(&number)));
         }
         backlog.end();
-        Writer::new(shelf.clone(), Manifest::new(1, "lamp", "s"))
+        Writer::new(store.clone(), Manifest::new(1, "lamp", "s"))
             .run(backlog)
             .await;
-        let files = shelf.files.lock().clone();
+        let files = store.files.lock().clone();
         let manifest: Manifest = serde_json::from_slice(&files["lamp/s/manifest.json"]).unwrap();
         assert!(manifest.complete && files.contains_key("lamp/s/init-0.mp4"));
         for (number, entry) in (1..).zip(&manifest.segments) {
             let stored = files.get(&format!("lamp/s/{}", entry.name));
-            assert_eq!(entry.missing, missing.contains(&number), "{refuses:?} {}", entry.name);
+            assert_eq!(entry.missing, missing.contains(&number), "{failures:?} {}", entry.name);
             assert_eq!(
                 stored.map(|bytes| sha256(bytes) == entry.sha256),
                 (!entry.missing).then_some(true)
@@ -202,13 +201,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_a_store_refuses_is_tried_again_and_then_told() {
+    async fn failed_writes_are_retried_then_marked_missing() {
         check(&[], &[], &[]).await;
         check(&[], &[2], &[2]).await;
-        check(&[("000002", TRIES - 1)], &[], &[]).await;
-        check(&[("000002", TRIES)], &[], &[2]).await;
-        // Without the file that says what the tracks are a segment is of no use.
-        check(&[("init-0", TRIES)], &[], &[1]).await;
-        check(&[("manifest", TRIES)], &[], &[]).await;
+        check(&[("000002", ATTEMPTS - 1)], &[], &[]).await;
+        check(&[("000002", ATTEMPTS)], &[], &[2]).await;
+        // A segment is useless without its initialization segment.
+        check(&[("init-0", ATTEMPTS)], &[], &[1]).await;
+        check(&[("manifest", ATTEMPTS)], &[], &[]).await;
     }
 }

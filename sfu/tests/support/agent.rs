@@ -1,8 +1,8 @@
-//! A viewer's ICE agent, made by hand: it says what a test wants, and hears all that comes.
+//! A minimal ICE agent that lets a test send arbitrary datagrams and observe every response.
 
 #![allow(dead_code, unreachable_pub)]
 
-use super::PATIENCE;
+use super::TIMEOUT;
 use ring::hmac;
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
@@ -21,18 +21,18 @@ pub fn offer(ufrag: &str, password: &str) -> String {
     )
 }
 
-/// The password of every agent here.
-pub const OWN: &str = "0123456789abcdef012345";
+/// The ICE password of every test agent.
+pub const OWN_PASSWORD: &str = "0123456789abcdef012345";
 
-/// A viewer's credentials: the node's, and its own user fragment.
+/// The node's ICE credentials for one session, and the agent's own username fragment.
 #[derive(Clone)]
-pub struct Agent {
+pub struct IceAgent {
     pub ufrag: String,
     pub password: String,
     pub own: String,
 }
 
-/// A STUN message, signed.
+/// Encodes a STUN message with `MESSAGE-INTEGRITY`.
 fn message(kind: [u8; 2], transaction: &[u8], attributes: &[(u16, &[u8])], password: &str) -> Vec<u8> {
     let mut body = Vec::new();
     for (kind, bytes) in attributes {
@@ -42,7 +42,7 @@ fn message(kind: [u8; 2], transaction: &[u8], attributes: &[(u16, &[u8])], passw
         body.resize(body.len().next_multiple_of(4), 0);
     }
     let mut bytes = kind.to_vec();
-    // The length that is signed has the signature in it.
+    // The signed length includes the integrity attribute.
     bytes.extend_from_slice(&(body.len() as u16 + 24).to_be_bytes());
     bytes.extend_from_slice(&COOKIE);
     bytes.extend_from_slice(transaction);
@@ -60,7 +60,7 @@ fn value<'a>(text: &'a str, name: &str) -> &'a str {
     found.unwrap_or_else(|| panic!("no {name} in {text}"))
 }
 
-/// Where an answer says that one may come: transport, address.
+/// The transport and address of each candidate in an SDP.
 pub fn candidates(text: &str) -> Vec<(String, SocketAddr)> {
     let lines = text.lines().filter_map(|line| line.strip_prefix("a=candidate:"));
     lines
@@ -72,16 +72,16 @@ pub fn candidates(text: &str) -> Vec<(String, SocketAddr)> {
         .collect()
 }
 
-impl Agent {
-    pub fn of(text: &str, own: &str) -> Agent {
-        Agent {
+impl IceAgent {
+    pub fn of(text: &str, own: &str) -> IceAgent {
+        IceAgent {
             ufrag: value(text, "a=ice-ufrag:").into(),
             password: value(text, "a=ice-pwd:").into(),
             own: own.into(),
         }
     }
 
-    /// A binding request that chooses the pair; gives its transaction too.
+    /// A nominating binding request and its transaction id.
     pub fn check(&self) -> ([u8; 12], Vec<u8>) {
         let transaction: [u8; 12] = rand::random();
         let user = format!("{}:{}", self.ufrag, self.own);
@@ -96,30 +96,30 @@ impl Agent {
     }
 }
 
-/// A viewer's end.
-pub enum End {
+/// The viewer's socket.
+pub enum ViewerSocket {
     Udp(UdpSocket),
     Tcp(TcpStream),
 }
 
-impl End {
-    pub fn open(transport: &str, to: SocketAddr) -> End {
+impl ViewerSocket {
+    pub fn open(transport: &str, to: SocketAddr) -> ViewerSocket {
         if transport == "tcp" {
             let stream = TcpStream::connect(to).unwrap();
-            stream.set_read_timeout(Some(PATIENCE)).unwrap();
-            return End::Tcp(stream);
+            stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+            return ViewerSocket::Tcp(stream);
         }
         let any = if to.is_ipv4() { V4 } else { V6 };
         let socket = UdpSocket::bind((any, 0)).unwrap();
         socket.connect(to).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
-        End::Udp(socket)
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+        ViewerSocket::Udp(socket)
     }
 
     pub fn send(&mut self, bytes: &[u8]) {
         match self {
-            End::Udp(socket) => assert_eq!(socket.send(bytes).unwrap(), bytes.len()),
-            End::Tcp(stream) => {
+            ViewerSocket::Udp(socket) => assert_eq!(socket.send(bytes).unwrap(), bytes.len()),
+            ViewerSocket::Tcp(stream) => {
                 let mut frame = (bytes.len() as u16).to_be_bytes().to_vec();
                 frame.extend_from_slice(bytes);
                 stream.write_all(&frame).unwrap();
@@ -127,13 +127,13 @@ impl End {
         }
     }
 
-    /// The next datagram that is wanted.
+    /// Receives datagrams until one satisfies `wanted`.
     pub fn receive(&mut self, what: &str, wanted: impl Fn(&[u8]) -> bool) -> Vec<u8> {
         loop {
             let mut bytes = vec![0; 2_048];
             let length = match self {
-                End::Udp(socket) => socket.recv(&mut bytes).expect(what),
-                End::Tcp(stream) => {
+                ViewerSocket::Udp(socket) => socket.recv(&mut bytes).expect(what),
+                ViewerSocket::Tcp(stream) => {
                     let mut length = [0; 2];
                     stream.read_exact(&mut length).expect(what);
                     let length = usize::from(u16::from_be_bytes(length));
@@ -148,29 +148,31 @@ impl End {
         }
     }
 
-    /// Checks, and waits for the answer to just this check.
-    pub fn connect(&mut self, agent: &Agent) {
+    /// Sends a check and waits for its response.
+    pub fn connect(&mut self, agent: &IceAgent) {
         let (transaction, bytes) = agent.check();
         self.send(&bytes);
-        self.receive("an answer", |b| b.starts_with(&[1, 1]) && b[8..20] == transaction);
+        self.receive("a binding response", |b| {
+            b.starts_with(&[1, 1]) && b[8..20] == transaction
+        });
     }
 
-    /// Waits until the node asks whether we are here, and says so.
-    pub fn confirm(&mut self) {
-        let question = self.receive("a question", |bytes| bytes.starts_with(&[0, 1]));
-        self.send(&message([1, 1], &question[8..20], &[], OWN));
+    /// Waits for the node's path challenge and responds to it.
+    pub fn answer_challenge(&mut self) {
+        let question = self.receive("a path challenge", |bytes| bytes.starts_with(&[0, 1]));
+        self.send(&message([1, 1], &question[8..20], &[], OWN_PASSWORD));
     }
 
-    /// Waits for a part of the node's handshake.
+    /// Waits for a DTLS handshake record.
     pub fn handshake(&mut self) {
         self.receive("a handshake", |bytes| bytes.first() == Some(&22));
     }
 
-    /// Nothing came so far.
+    /// Asserts that no datagram is waiting.
     #[track_caller]
-    pub fn is_silent(&self) {
-        let End::Udp(socket) = self else {
-            panic!("asked of UDP only")
+    pub fn assert_silent(&self) {
+        let ViewerSocket::Udp(socket) = self else {
+            panic!("only supported for UDP")
         };
         socket.set_nonblocking(true).unwrap();
         let got = socket.recv(&mut [0; 2_048]);

@@ -1,11 +1,11 @@
-//! A small world for media tests: nodes in one process, signals straight into them, and lossy wires between.
+//! The test harness: in-process nodes, signaling without HTTP, and lossy UDP proxies.
 
 #![allow(dead_code, unreachable_pub)]
 
 pub mod agent;
-pub mod insider;
-pub mod layered;
-pub mod lines;
+pub mod network;
+pub mod raw_viewer;
+pub mod simulcast;
 
 use async_trait::async_trait;
 use client::media::{MediaClientError, Publisher, PublisherOptions, Seen, Signal, Viewer, ViewerOptions};
@@ -21,23 +21,23 @@ use tokio::net::UdpSocket;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-/// No wait in these tests is longer; what isn't there by then doesn't come.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+/// Timeout of every wait in these tests.
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub async fn within<T>(what: &str, wait: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, wait)
+    tokio::time::timeout(TIMEOUT, wait)
         .await
-        .unwrap_or_else(|_| panic!("waited in vain: {what}"))
+        .unwrap_or_else(|_| panic!("timed out waiting for {what}"))
 }
 
-/// Waits until what a viewer has seen fulfils a condition.
+/// Waits until a viewer's statistics satisfy `met`.
 pub async fn until(viewer: &Viewer, what: &str, met: impl Fn(&Seen) -> bool) -> Seen {
     let mut seen = viewer.seen();
     let seen = within(what, seen.wait_for(|seen| met(seen))).await;
     seen.expect("the viewer runs").clone()
 }
 
-/// Waits until a viewer has seen `more` pictures than now.
+/// Waits until a viewer has received `more` further frames.
 pub async fn more_frames(viewer: &Viewer, more: u64) -> Seen {
     let now = viewer.seen().borrow().frames;
     until(viewer, &format!("{more} more frames than {now}"), |seen| {
@@ -46,8 +46,8 @@ pub async fn more_frames(viewer: &Viewer, more: u64) -> Seen {
     .await
 }
 
-/// The end of a test: the viewer has missed nothing, and the seller's stream is the same.
-pub async fn in_peace((mut node, publisher, viewer): (Node, Publisher, Viewer)) {
+/// Asserts that the viewer lost nothing and the stream stayed up, then stops everything.
+pub async fn assert_undisturbed((mut node, publisher, viewer): (Node, Publisher, Viewer)) {
     let seen = more_frames(&viewer, 20).await;
     assert_eq!((seen.connections, seen.missing), (1, 0), "{seen:?}");
     assert!(node.events.try_recv().is_err(), "the seller's stream stays up");
@@ -56,28 +56,28 @@ pub async fn in_peace((mut node, publisher, viewer): (Node, Publisher, Viewer)) 
     node.stop().await;
 }
 
-/// Straight into a node's media plane.
-pub struct Direct {
+/// Signaling that calls a node's `Media` directly.
+pub struct DirectSignal {
     pub media: Media,
     pub auction: String,
     pub origin: Option<u64>,
     pub publish: bool,
-    /// Written into answers in place of the node's own port.
+    /// A proxy whose port replaces the node's in answers.
     pub via: Option<SocketAddr>,
-    /// Take one offer only: a publisher that is taken over doesn't come back.
+    /// Accept only one offer, so that a replaced publisher cannot reconnect.
     pub once: bool,
     pub used: AtomicBool,
-    /// A publisher's only way to its node is a wire, which is cut when this is set.
+    /// If present, the publisher's media goes through a proxy that drops everything once this is set.
     pub cut: Option<Arc<AtomicBool>>,
 }
 
 #[async_trait]
-impl Signal for Direct {
+impl Signal for DirectSignal {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
         if self.once && self.used.swap(true, Ordering::Relaxed) {
             return Err(MediaClientError::NoAnswer("once".into()));
         }
-        // Without candidates in the offer the node can't find a way around the wire.
+        // Strip the candidates so that the node cannot bypass the proxy.
         let sdp = match self.cut {
             Some(_) => sdp
                 .lines()
@@ -97,7 +97,7 @@ impl Signal for Direct {
         let port = self.media.udp_addr().port().to_string();
         if let Some(cut) = &self.cut {
             let own = port_of(&answer.sdp);
-            let wire = Wire::to(
+            let proxy = LossyProxy::to(
                 SocketAddr::new(self.media.udp_addr().ip(), own),
                 0,
                 |_| false,
@@ -105,7 +105,7 @@ impl Signal for Direct {
             )
             .await;
             return Ok((
-                answer.sdp.replace(&own.to_string(), &wire.address.port().to_string()),
+                answer.sdp.replace(&own.to_string(), &proxy.address.port().to_string()),
                 answer.session,
             ));
         }
@@ -121,7 +121,7 @@ impl Signal for Direct {
     }
 }
 
-/// The port of an answer's host candidate.
+/// The port of an answer's first candidate.
 fn port_of(sdp: &str) -> u16 {
     let candidate = sdp.lines().find(|l| l.starts_with("a=candidate")).expect("a candidate");
     candidate
@@ -131,7 +131,7 @@ fn port_of(sdp: &str) -> u16 {
         .expect("a port")
 }
 
-/// A node: its media plane, its gRPC server, its stream events.
+/// An SFU with its gRPC server and stream events.
 pub struct Node {
     pub id: u64,
     pub media: Media,
@@ -141,14 +141,14 @@ pub struct Node {
     stop: CancellationToken,
 }
 
-/// Gives the trunk another way: the child tells its parent the address of a wire.
-pub struct Rewired {
+/// A `RelayControl` that gives parents a proxy's address as this node's trunk address.
+pub struct RedirectedControl {
     inner: TonicControl,
     trunk: watch::Receiver<Option<SocketAddr>>,
 }
 
 #[async_trait]
-impl RelayControl for Rewired {
+impl RelayControl for RedirectedControl {
     async fn subscribe(&self, peer: &Peer, mut request: SubscribeRequest) -> Result<SubscribeReply, ControlError> {
         if let Some(trunk) = *self.trunk.borrow() {
             request.trunk = trunk.to_string();
@@ -163,7 +163,7 @@ impl RelayControl for Rewired {
 
 impl Node {
     pub async fn start(id: u64, region: &str, trunk: watch::Receiver<Option<SocketAddr>>) -> Node {
-        let control = Arc::new(Rewired {
+        let control = Arc::new(RedirectedControl {
             inner: TonicControl::plain(),
             trunk,
         });
@@ -175,8 +175,8 @@ impl Node {
             node: id,
             region: region.into(),
             publisher_grace: Duration::from_millis(500),
-            // So each test with two viewers has them on two threads.
-            lanes: 2,
+            // With two workers, any test with two viewers uses two threads.
+            send_threads: 2,
             ..Options::default()
         };
         Node::start_as(options, control).await
@@ -216,8 +216,8 @@ impl Node {
         }
     }
 
-    pub fn whip(&self, auction: &str) -> Direct {
-        Direct {
+    pub fn whip(&self, auction: &str) -> DirectSignal {
+        DirectSignal {
             media: self.media.clone(),
             auction: auction.into(),
             origin: None,
@@ -229,8 +229,8 @@ impl Node {
         }
     }
 
-    pub fn whep(&self, auction: &str, origin: u64) -> Direct {
-        Direct {
+    pub fn whep(&self, auction: &str, origin: u64) -> DirectSignal {
+        DirectSignal {
             publish: false,
             origin: Some(origin),
             ..self.whip(auction)
@@ -262,33 +262,33 @@ impl Node {
     }
 }
 
-/// Nodes that know each other.
+/// Starts one node per entry of `regions`, all peers of each other.
 pub async fn nodes(regions: &[&str]) -> Vec<Node> {
     let none = watch::channel(None).1;
     let mut nodes = Vec::new();
     for (index, region) in regions.iter().enumerate() {
         nodes.push(Node::start(index as u64 + 1, region, none.clone()).await);
     }
-    acquaint(&nodes);
+    connect_peers(&nodes);
     nodes
 }
 
-pub fn acquaint(nodes: &[Node]) {
+pub fn connect_peers(nodes: &[Node]) {
     let peers: Vec<Peer> = nodes.iter().map(|node| node.peer.clone()).collect();
     for node in nodes {
         node.peers.send_replace(peers.clone());
     }
 }
 
-/// A UDP wire towards `target` that loses every `every`-th datagram of those that `counts` picks (0: none). What the
-/// target sends back goes to whoever sent first. `cut`: from then on it loses everything.
-pub struct Wire {
+/// A UDP proxy to `target` that drops one in `every` of the datagrams selected by `counts` (none if 0). Once `cut` is
+/// set, it drops everything.
+pub struct LossyProxy {
     pub address: SocketAddr,
     pub carried: Arc<AtomicU64>,
     pub lost: Arc<AtomicU64>,
 }
 
-/// An SRTP packet of media (not RTCP, DTLS or STUN).
+/// Whether this is SRTP, as opposed to RTCP, DTLS or STUN.
 pub fn is_media(bytes: &[u8]) -> bool {
     bytes.len() > 12 && (128..192).contains(&bytes[0]) && !(72..79).contains(&(bytes[1] & 0x7f))
 }
@@ -316,8 +316,8 @@ impl Loss {
     }
 }
 
-impl Wire {
-    pub async fn to(target: SocketAddr, every: u64, counts: fn(&[u8]) -> bool, cut: Arc<AtomicBool>) -> Wire {
+impl LossyProxy {
+    pub async fn to(target: SocketAddr, every: u64, counts: fn(&[u8]) -> bool, cut: Arc<AtomicBool>) -> LossyProxy {
         let front = Arc::new(UdpSocket::bind("127.0.0.1:0").await.expect("a port"));
         let address = front.local_addr().expect("an address");
         let (carried, lost) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
@@ -336,18 +336,18 @@ impl Wire {
                     let back = Arc::new(UdpSocket::bind("127.0.0.1:0").await.expect("a port"));
                     back.connect(target).await.expect("connected");
                     new.insert(back.clone());
-                    tokio::spawn(carry_back(back, front.clone(), from, loss.clone()));
+                    tokio::spawn(forward_replies(back, front.clone(), from, loss.clone()));
                 }
                 if !loss.takes(&buffer[..length]) {
                     let _ = backs[&from].send(&buffer[..length]).await;
                 }
             }
         });
-        Wire { address, carried, lost }
+        LossyProxy { address, carried, lost }
     }
 }
 
-async fn carry_back(back: Arc<UdpSocket>, front: Arc<UdpSocket>, to: SocketAddr, loss: Arc<Loss>) {
+async fn forward_replies(back: Arc<UdpSocket>, front: Arc<UdpSocket>, to: SocketAddr, loss: Arc<Loss>) {
     let mut buffer = vec![0; 2048];
     while let Ok(length) = back.recv(&mut buffer).await {
         if !loss.takes(&buffer[..length]) {

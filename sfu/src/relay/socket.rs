@@ -1,0 +1,445 @@
+//! `RelaySocket`: the trunk's UDP socket. It encrypts outgoing frames, dispatches incoming ones, and runs the relay
+//! timers.
+//!
+//! ```text
+//!   hub.push --> forward() --encrypt--> socket ~~~~> socket --decrypt--> receive() --> the child's hub.push
+//!                                          ^                                |
+//!                                          '----- NACK, keyframe, ping -----'
+//! ```
+//!
+//! A packet is sent by the task that received it: the publisher's task at the origin, or this socket's task on a relay.
+//! There is no send queue. A full socket drops the packet, and the child NACKs it.
+
+use crate::metrics::{self, PeerKind};
+use crate::net::udp::Socket;
+use crate::relay::crypto::{self, ACTIVE_MS, Association, Associations, DATAGRAM_MAX, Role};
+use crate::relay::receiver::{LinkStatus, RelayReceiver, TrackStart};
+use crate::relay::sender::RelaySender;
+use crate::stream::capture_time::ParentClocks;
+use crate::stream::{KeyframeSource, LiveStream, MediaClock, RelaySink, StoredPacket, StreamHub};
+use bytes::{Bytes, BytesMut};
+use forward::capture::Line;
+use forward::parity;
+use forward::sequence::nearest32;
+use forward::trunk::{Frame, PROTECT_MS};
+use parking_lot::Mutex;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+use tokio_util::sync::CancellationToken;
+
+/// Timer interval while any stream is being relayed.
+const TICK: Duration = Duration::from_millis(5);
+/// Maximum idle time charged per tick. A longer gap means that this process stalled, not the parent.
+const TICK_CHARGE_MAX_MS: u64 = 10;
+/// Interval between a child's pings to each parent.
+const PING_MS: u64 = 500;
+
+/// This node's endpoint of all its trunks.
+pub(crate) struct RelaySocket {
+    socket: Socket,
+    pub(crate) clock: MediaClock,
+    associations: Mutex<Associations>,
+    pub(crate) sender: RelaySender,
+    receiver: Mutex<RelayReceiver>,
+    clocks: ParentClocks,
+    /// Silence after which a parent is considered failed.
+    silence_ms: u64,
+    /// The timer runs until this time, so that keepalives continue after the last media packet.
+    active_until_ms: AtomicU64,
+    /// Some child needs FEC until this time.
+    fec_until_ms: AtomicU64,
+    /// Restarts the timer when the socket is idle.
+    woken: tokio::sync::Notify,
+}
+
+/// Sends a relayed stream's keyframe requests to its parent.
+pub(crate) struct TrunkSource {
+    pub(crate) relay: Weak<RelaySocket>,
+    pub(crate) stream: u64,
+}
+
+impl KeyframeSource for TrunkSource {
+    fn request_keyframe(&self, track: u8) {
+        let Some(relay) = self.relay.upgrade() else { return };
+        if let Some(parent) = relay.source(self.stream) {
+            metrics::keyframe_request(PeerKind::Trunk);
+            let stream = self.stream;
+            relay.send(parent, Role::Child, &Frame::Keyframe { stream, track });
+        }
+    }
+}
+
+impl RelaySink for RelaySocket {
+    fn forward(&self, nodes: &[u64], live: &LiveStream, track: u8, sequence: u64, stored: &Arc<StoredPacket>) {
+        for node in nodes {
+            self.send(*node, Role::Parent, &self.frame(live, track, sequence, stored));
+        }
+        if self.clock.ms() < self.fec_until_ms.load(Ordering::Relaxed) {
+            self.send_fec(nodes, live, track, (sequence, stored));
+        }
+        self.send_capture_timing(nodes, live, track);
+        self.keep_active();
+        metrics::packets_out(PeerKind::Trunk, nodes.len() as u64);
+    }
+}
+
+impl RelaySocket {
+    pub(crate) fn new(socket: Socket, clock: MediaClock, silence_ms: Duration) -> RelaySocket {
+        RelaySocket {
+            socket,
+            clock,
+            associations: Mutex::default(),
+            sender: RelaySender::default(),
+            receiver: Mutex::new(RelayReceiver::new(rand::random())),
+            clocks: ParentClocks::default(),
+            silence_ms: silence_ms.as_millis() as u64,
+            active_until_ms: AtomicU64::new(0),
+            fec_until_ms: AtomicU64::new(0),
+            woken: tokio::sync::Notify::new(),
+        }
+    }
+
+    pub(crate) fn frame<'a>(&self, live: &LiveStream, track: u8, sequence: u64, stored: &'a StoredPacket) -> Frame<'a> {
+        let stamp = self.clock.ms() as u32;
+        Frame::Media {
+            epoch: live.epoch,
+            stream: live.number,
+            track,
+            sequence: sequence as u32,
+            stamp,
+            rtp: &stored.raw,
+        }
+    }
+
+    pub(crate) fn send(&self, node: u64, role: Role, frame: &Frame<'_>) {
+        let mut associations = self.associations.lock();
+        if let Some(association) = associations.of(node, role) {
+            self.send_on(association, frame);
+        }
+    }
+
+    fn send_on(&self, association: &mut Association, frame: &Frame<'_>) {
+        association.on_sent(frame, self.clock.ms());
+        if let Some(datagram) = association.encrypt(frame)
+            && self.socket.send(&datagram, association.remote).is_err()
+        {
+            metrics::dropped("trunk");
+        }
+    }
+
+    /// Adds a packet to the track's FEC group. When the group is complete, sends its repair packet to the children that
+    /// requested FEC.
+    fn send_fec(&self, nodes: &[u64], live: &LiveStream, number: u8, (sequence, stored): (u64, &StoredPacket)) {
+        let Some(track) = live.track(number) else { return };
+        let mut parity = track.fec.lock();
+        let Some(parity) = parity.add(sequence, &stored.raw, track.codec.is_video()) else {
+            return;
+        };
+        let numbers = parity.numbers();
+        let frame = Frame::Parity {
+            stream: live.number,
+            track: number,
+            first: numbers.start as u32,
+            count: (numbers.end - numbers.start) as u8,
+            length: parity.length(),
+            sum: parity.sum(),
+        };
+        let (mut associations, now) = (self.associations.lock(), self.clock.ms());
+        for node in nodes {
+            let association = associations.of(*node, Role::Parent);
+            if let Some(association) = association.filter(|association| association.is_fec_enabled(now)) {
+                self.send_on(association, &frame);
+            }
+        }
+    }
+
+    /// Handles an FEC repair packet, which recovers its group's missing packet if exactly one is missing.
+    fn on_fec(&self, node: u64, (stream, number): (u64, u8), (first, count): (u32, u8), (length, sum): (u16, &[u8])) {
+        let Some(track) = self.receiver.lock().track_from(node, stream, number) else {
+            return;
+        };
+        let recovered = track.read(|state| {
+            let first = nearest32(state.ring.newest()?, first);
+            let cached = |number| state.ring.get(number).map(|stored| &stored.raw);
+            parity::mend(first..first + u64::from(count), length, sum, cached)
+        });
+        if let Some((sequence, packet)) = recovered {
+            metrics::fec_recovered();
+            track.fec_recovered.fetch_add(1, Ordering::Relaxed);
+            self.on_media(node, (stream, number), sequence as u32, packet.into());
+        }
+    }
+
+    /// Passes a received or recovered packet to its hub.
+    fn on_media(&self, node: u64, track: (u64, u8), sequence: u32, rtp: Bytes) {
+        let arrival = self.receiver.lock().on_media(node, track, sequence, self.clock.ms());
+        if let Some(to) = arrival {
+            metrics::packets_in(PeerKind::Trunk, 1);
+            to.hub.push(&to.live, &to.track, to.sequence, rtp);
+        }
+    }
+
+    /// Keeps the timer running for another `ACTIVE_MS`.
+    fn keep_active(&self) {
+        let now = self.clock.ms();
+        if self.active_until_ms.swap(now + ACTIVE_MS, Ordering::Relaxed) <= now {
+            self.woken.notify_one();
+        }
+    }
+
+    /// Sends a track's capture time mapping to the children, if an update is due.
+    fn send_capture_timing(&self, nodes: &[u64], live: &LiveStream, number: u8) {
+        let due = live
+            .track(number)
+            .and_then(|track| track.capture.due_update(self.clock.ms()));
+        let Some((line, legs)) = due else { return };
+        let frame = Frame::Capture {
+            stream: live.number,
+            track: number,
+            line,
+            legs,
+        };
+        for node in nodes {
+            self.send(*node, Role::Parent, &frame);
+        }
+    }
+
+    /// Applies a capture time mapping from the current parent. One from a former parent would mix the delays of two
+    /// paths.
+    fn on_capture_timing(&self, node: u64, (stream, track): (u64, u8), line: Line, legs: &[u32]) {
+        let track = self.receiver.lock().track_from(node, stream, track);
+        if let (Some(line), Some(track)) = (self.clocks.to_local(node, line), track) {
+            track.capture.set(line, legs);
+        }
+    }
+
+    /// Issues a key to a child (see `Associations::issue_key`).
+    pub(crate) fn issue_key(
+        &self,
+        node: u64,
+        instance: u64,
+        known: u64,
+        remote: SocketAddr,
+    ) -> Option<(u64, Option<Vec<u8>>)> {
+        self.associations.lock().issue_key(node, instance, known, remote)
+    }
+
+    /// Installs a key received from a parent. Returns false if the secret has the wrong length.
+    pub(crate) fn install(&self, node: u64, key: u64, secret: &[u8], remote: SocketAddr) -> bool {
+        match Association::new(key, secret, node, Role::Child, remote) {
+            Some(association) => {
+                self.associations.lock().install(association);
+                true
+            }
+            None => false,
+        }
+    }
+
+    /// Id of the key shared with a parent, or 0 if there is none.
+    pub(crate) fn known_key(&self, node: u64) -> u64 {
+        self.associations
+            .lock()
+            .of(node, Role::Child)
+            .map_or(0, |association| association.key)
+    }
+
+    /// Requests a stream from `parent` if necessary (see `RelayReceiver::request_stream`).
+    pub(crate) fn request_stream(
+        &self,
+        from: (&Arc<StreamHub>, &Arc<LiveStream>),
+        parent: u64,
+        is_feeding: bool,
+        has_more: bool,
+    ) {
+        let now = self.clock.ms();
+        let request = self
+            .receiver
+            .lock()
+            .request_stream(from, parent, (is_feeding, has_more), now);
+        if let Some((node, frame)) = request {
+            self.send(node, Role::Child, &frame);
+        }
+        self.woken.notify_one();
+    }
+
+    /// The node that a stream's NACKs and keyframe requests go to.
+    pub(crate) fn source(&self, stream: u64) -> Option<u64> {
+        self.receiver.lock().source(stream)
+    }
+
+    /// Sets the node that a stream fails over to.
+    pub(crate) fn set_standby(&self, stream: u64, standby: Option<u64>) {
+        self.receiver.lock().set_standby(stream, standby);
+    }
+
+    /// Receives datagrams and runs the timer until `stop` is cancelled.
+    pub(crate) async fn run(self: Arc<RelaySocket>, stop: CancellationToken) {
+        let mut buffer = BytesMut::zeroed(DATAGRAM_MAX);
+        let mut tick = tokio::time::interval(TICK);
+        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let (mut last_tick, mut last_ping) = (0, 0);
+        loop {
+            let busy = self.is_busy();
+            tokio::select! {
+                () = stop.cancelled() => return,
+                received = self.socket.receive(&mut buffer) => {
+                    if let Ok((length, _)) = received {
+                        self.receive(&mut buffer[..length]);
+                    }
+                }
+                _ = tick.tick(), if busy => self.tick(&mut last_tick, &mut last_ping),
+                () = self.woken.notified(), if !busy => {}
+            }
+        }
+    }
+
+    fn is_busy(&self) -> bool {
+        let is_active = self.clock.ms() < self.active_until_ms.load(Ordering::Relaxed);
+        is_active || !self.receiver.lock().is_empty() || self.sender.is_busy()
+    }
+
+    fn receive(self: &Arc<RelaySocket>, datagram: &mut [u8]) {
+        let now = Instant::now();
+        let mut associations = self.associations.lock();
+        let Some(association) = crypto::key_of(datagram).and_then(|key| associations.by_key(key)) else {
+            metrics::dropped("trunk_unknown");
+            return;
+        };
+        let (node, role) = (association.node, association.role);
+        let Some(frame) = association.decrypt(datagram).and_then(Frame::decode) else {
+            metrics::dropped("trunk_forged");
+            return;
+        };
+        match (frame, role) {
+            (Frame::Ping { stamp }, Role::Parent) => self.send_on(association, &Frame::Pong { stamp }),
+            (Frame::AskTime { asked }, Role::Parent) => {
+                let read = self.clock.us_at(now);
+                self.send_on(association, &Frame::Time { asked, read });
+            }
+            (Frame::Protect, Role::Parent) => {
+                let now = self.clock.ms();
+                association.enable_fec(now);
+                self.fec_until_ms.fetch_max(now + PROTECT_MS, Ordering::Relaxed);
+            }
+            (Frame::Pong { stamp }, Role::Child) => {
+                let took = u64::from((self.clock.ms() as u32).wrapping_sub(stamp));
+                association.add_rtt_sample(took);
+                metrics::trunk_round_trip(Duration::from_millis(took));
+            }
+            (Frame::Time { asked, read }, Role::Child) => {
+                self.clocks.add_sample(node, (asked, read, self.clock.us_at(now)));
+            }
+            (frame, Role::Parent) => {
+                drop(associations);
+                self.on_child_frame(node, &frame);
+            }
+            (frame, Role::Child) => {
+                if let Frame::Media { .. } = frame {
+                    association.on_media_received(self.clock.ms());
+                }
+                drop(associations);
+                self.on_parent_frame(node, frame);
+            }
+        }
+    }
+
+    fn on_child_frame(&self, node: u64, frame: &Frame<'_>) {
+        match frame {
+            Frame::Want { stream, ask, next } => self.on_want(node, *stream, *ask, next),
+            Frame::Nack {
+                stream,
+                track,
+                sequences,
+            } => self.on_nack(node, *stream, *track, sequences),
+            Frame::Keyframe { stream, track } => self.on_keyframe_request(node, *stream, *track),
+            _ => metrics::dropped("trunk_misplaced"),
+        }
+    }
+
+    fn on_parent_frame(&self, node: u64, frame: Frame<'_>) {
+        let now = self.clock.ms();
+        match frame {
+            Frame::Media {
+                stream,
+                track,
+                sequence,
+                rtp,
+                ..
+            } => self.on_media(node, (stream, track), sequence, Bytes::copy_from_slice(rtp)),
+            Frame::Parity {
+                stream,
+                track,
+                first,
+                count,
+                length,
+                sum,
+            } => self.on_fec(node, (stream, track), (first, count), (length, sum)),
+            Frame::Begin {
+                stream,
+                track,
+                first,
+                newest,
+                age,
+            } => {
+                let start = TrackStart {
+                    track,
+                    first,
+                    newest,
+                    age,
+                };
+                self.receiver.lock().on_start(node, stream, start, now);
+            }
+            Frame::Capture {
+                stream,
+                track,
+                line,
+                legs,
+            } => self.on_capture_timing(node, (stream, track), line, &legs),
+            Frame::Here => {}
+            _ => metrics::dropped("trunk_misplaced"),
+        }
+    }
+
+    /// Periodic work: catch-ups, keepalives, pings, clock and FEC requests, failover and NACKs.
+    fn tick(&self, last_tick: &mut u64, last_ping: &mut u64) {
+        let now = self.clock.ms();
+        let passed = now
+            .saturating_sub(std::mem::replace(last_tick, now))
+            .min(TICK_CHARGE_MAX_MS);
+        self.advance_catch_ups();
+        let requests = {
+            let mut receiver = self.receiver.lock();
+            let mut associations = self.associations.lock();
+            for association in associations.all() {
+                association.advance(passed);
+                if association.needs_keepalive(now) {
+                    self.send_on(association, &Frame::Here);
+                }
+                if association.role == Role::Child && now >= *last_ping + PING_MS {
+                    self.send_on(association, &Frame::Ping { stamp: now as u32 });
+                    let asked = self.clock.us();
+                    self.send_on(association, &Frame::AskTime { asked });
+                    if association.needs_fec() {
+                        self.send_on(association, &Frame::Protect);
+                    }
+                }
+            }
+            if now >= *last_ping + PING_MS {
+                *last_ping = now;
+            }
+            let link_status = |association: &Association| LinkStatus {
+                rtt_ms: association.rtt_ms,
+                is_silent: association.is_silent(now, self.silence_ms),
+            };
+            receiver.tick(now, |node| {
+                let association = associations.get(node, Role::Child);
+                association.map_or_else(LinkStatus::default, &link_status)
+            })
+        };
+        for (node, frame) in requests {
+            self.send(node, Role::Child, &frame);
+        }
+    }
+}

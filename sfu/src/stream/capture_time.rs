@@ -1,0 +1,310 @@
+//! Maps each track's RTP timestamps to capture times, for lip sync and for measuring glass-to-glass delay.
+//!
+//! ```text
+//!   publisher's sender reports --> UplinkTiming --> CaptureTiming (per track) --> sender reports to viewers
+//!                                                     |    '--> trunk, 4 times a second --> the child's CaptureTiming
+//!                                                     '--> ViewerTimeline --> `Media::capture_info`
+//! ```
+//!
+//! A mapping is expressed in this node's media clock. A relay shifts its parent's mapping by the offset between their
+//! clocks, which it measures with NTP-style requests over the trunk. The mapping travels with one cumulative delay per
+//! node on the path: the moving average of the time from capture until a frame is complete there.
+
+use crate::metrics::{self, DelayLeg};
+use crate::stream::{MediaClock, Track};
+use forward::capture::{Apart, Line, Seller, abs_capture_time};
+use forward::rtp::Header;
+use forward::trunk::LEGS_MAX;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+/// Interval at which a mapping is sent to child relays.
+const UPDATE_INTERVAL_MS: u64 = 250;
+/// One frame in this many is recorded in the delay histogram.
+const SAMPLE_EVERY: u32 = 16;
+/// A new sample has weight `1 / EWMA_DIVISOR` in the moving average.
+const EWMA_DIVISOR: i64 = 16;
+/// Longer delays come from cached frames and are ignored.
+const DELAY_MAX_US: i64 = 10_000_000;
+/// The RTP header extension that carries a packet's capture time.
+pub(crate) const ABS_CAPTURE_TIME_URI: &str = "http://www.webrtc.org/experiments/rtp-hdrext/abs-capture-time";
+
+/// Estimates a publisher's clock and derives its tracks' mappings from it.
+pub(crate) struct UplinkTiming {
+    clock: MediaClock,
+    seller: Mutex<Seller>,
+    /// Id of the `abs-capture-time` extension, if it was offered.
+    extension_id: Option<u8>,
+}
+
+impl UplinkTiming {
+    /// `offer` is the publisher's SDP, which assigns the extension ids.
+    pub(crate) fn new(clock: MediaClock, offer: &str) -> Arc<UplinkTiming> {
+        Arc::new(UplinkTiming {
+            clock,
+            seller: Mutex::default(),
+            extension_id: capture_time_extension_id(offer),
+        })
+    }
+
+    /// Handles a sender report that arrived `at`.
+    pub(crate) fn on_sender_report(&self, ssrc: u32, ntp: u64, rtp: u32, at: Instant) {
+        self.seller.lock().report(ssrc, ntp, rtp, self.clock.us_at(at));
+    }
+
+    /// Adds a sample of the round trip to the publisher.
+    pub(crate) fn on_round_trip(&self, rtt: Duration) {
+        let now = self.clock.us();
+        self.seller.lock().round_trip(rtt.as_micros() as i64, now);
+    }
+
+    /// Updates the track's mapping from an incoming packet.
+    pub(crate) fn on_packet(&self, track: &Track, raw: &[u8]) {
+        let Ok(header) = Header::parse(raw) else { return };
+        let now = self.clock.us();
+        let capture_time = self
+            .extension_id
+            .and_then(|extension_id| header.elements(raw).find(|(id, _)| *id == extension_id))
+            .and_then(|(_, data)| abs_capture_time(data));
+        let mut seller = self.seller.lock();
+        seller.packet(header.ssrc, track.codec.clock_rate(), header.timestamp, now);
+        if let Some((ntp, offset)) = capture_time {
+            seller.captured(header.ssrc, ntp, offset, header.timestamp, now);
+        }
+        let mapping = seller.line(header.ssrc);
+        drop(seller);
+        if let Some(mapping) = mapping {
+            track.capture.set(mapping, &[]);
+        }
+    }
+}
+
+fn capture_time_extension_id(offer: &str) -> Option<u8> {
+    let value = |line: &'_ str| -> Option<u8> {
+        let (id, uri) = line.trim_end().strip_prefix("a=extmap:")?.split_once(' ')?;
+        let id = id.split('/').next()?.parse().ok()?;
+        (uri.split(' ').next() == Some(ABS_CAPTURE_TIME_URI) && id != 0).then_some(id)
+    };
+    // With BUNDLE, an extension has the same id in every section.
+    offer.lines().find_map(value)
+}
+
+#[derive(Default)]
+struct TimingState {
+    mapping: Option<Line>,
+    /// Delay from capture to each upstream node.
+    upstream_us: Vec<u32>,
+    /// Delay from capture to this node.
+    local_us: Option<i64>,
+    frames: u32,
+    sent_at_ms: Option<u64>,
+}
+
+/// A track's mapping from RTP time to capture time, and its delays.
+#[derive(Default)]
+pub(crate) struct CaptureTiming {
+    state: Mutex<TimingState>,
+}
+
+impl CaptureTiming {
+    /// Sets the mapping and the delays of the upstream nodes.
+    pub(crate) fn set(&self, mapping: Line, upstream_us: &[u32]) {
+        let mut state = self.state.lock();
+        state.mapping = Some(mapping);
+        if state.upstream_us != upstream_us {
+            state.upstream_us.clear();
+            state.upstream_us.extend_from_slice(upstream_us);
+        }
+    }
+
+    pub(crate) fn mapping(&self) -> Option<Line> {
+        self.state.lock().mapping
+    }
+
+    /// Records the delay of a frame that has just become complete.
+    pub(crate) fn frame_completed(&self, timestamp: u32, now: i64) {
+        let mut state = self.state.lock();
+        let Some(mapping) = state.mapping else { return };
+        let delay = now.saturating_sub(mapping.at(timestamp));
+        // A replayed or retransmitted frame does not reflect the path's delay.
+        if !(0..DELAY_MAX_US).contains(&delay) {
+            return;
+        }
+        let mean = state.local_us.unwrap_or(delay);
+        state.local_us = Some(mean + (delay - mean) / EWMA_DIVISOR);
+        state.frames = state.frames.wrapping_add(1);
+        if state.frames % SAMPLE_EVERY == 1 {
+            let (leg, before) = match state.upstream_us.last() {
+                Some(before) => (DelayLeg::Hop, i64::from(*before)),
+                None => (DelayLeg::UplinkTiming, 0),
+            };
+            metrics::delay(leg, Duration::from_micros((delay - before).max(0) as u64));
+        }
+    }
+
+    /// Delay from capture to each node on the path, this node last.
+    pub(crate) fn delays_us(&self) -> Vec<u32> {
+        TimingState::delays_us(&self.state.lock())
+    }
+
+    /// The mapping and delays for child relays, if an update is due.
+    pub(crate) fn due_update(&self, now_ms: u64) -> Option<(Line, Vec<u32>)> {
+        let mut state = self.state.lock();
+        let mapping = state.mapping?;
+        if state
+            .sent_at_ms
+            .is_some_and(|sent_at_ms| now_ms < sent_at_ms + UPDATE_INTERVAL_MS)
+        {
+            return None;
+        }
+        state.sent_at_ms = Some(now_ms);
+        Some((mapping, state.delays_us()))
+    }
+}
+
+impl TimingState {
+    fn delays_us(&self) -> Vec<u32> {
+        let local_us = self
+            .local_us
+            .map(|local_us| u32::try_from(local_us).unwrap_or(u32::MAX));
+        self.upstream_us
+            .iter()
+            .copied()
+            .chain(local_us)
+            .take(LEGS_MAX)
+            .collect()
+    }
+}
+
+/// Clock offsets of parent nodes.
+#[derive(Default)]
+pub(crate) struct ParentClocks {
+    offsets: Mutex<HashMap<u64, Apart>>,
+}
+
+impl ParentClocks {
+    /// Adds a sample: the request left at `sent`, the parent's clock read `theirs`, and the response arrived at `now`.
+    pub(crate) fn add_sample(&self, node: u64, (sent, theirs, now): (i64, i64, i64)) {
+        self.offsets.lock().entry(node).or_default().answered(sent, theirs, now);
+    }
+
+    /// Converts a parent's mapping to the local clock. `None` until the offset is known.
+    pub(crate) fn to_local(&self, node: u64, mapping: Line) -> Option<Line> {
+        let offset = self.offsets.lock().get(&node)?.ahead()?;
+        Some(mapping.moved(offset.saturating_neg()))
+    }
+}
+
+/// The video track that a viewer receives, and the offset of the viewer's RTP timestamps from the track's.
+#[derive(Default)]
+pub(crate) struct ViewerTimeline(Mutex<(Weak<Track>, u32)>);
+
+impl ViewerTimeline {
+    pub(crate) fn set(&self, track: &Arc<Track>, offset: u32) {
+        let mut state = self.0.lock();
+        if state.1 != offset || !std::ptr::eq(state.0.as_ptr(), Arc::as_ptr(track)) {
+            *state = (Arc::downgrade(track), offset);
+        }
+    }
+
+    /// `None` if the track has ended or has no mapping yet.
+    pub(crate) fn capture_info(&self, clock: MediaClock) -> Option<CaptureInfo> {
+        let (track, offset) = self.0.lock().clone();
+        let track = track.upgrade()?;
+        let mapping = track.capture.mapping()?;
+        Some(CaptureInfo {
+            rtp: mapping.rtp(clock.us()).wrapping_add(offset),
+            rate: mapping.rate,
+            delays_us: track.capture.delays_us(),
+        })
+    }
+}
+
+/// What a viewer needs to compute glass-to-glass delay from its RTP timestamps.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CaptureInfo {
+    /// The RTP timestamp, as the viewer would receive it, of a frame captured right now.
+    pub rtp: u32,
+    /// RTP clock rate in Hz.
+    pub rate: u32,
+    /// Delay from capture until a frame is complete at each node on the path: the origin first, this node last.
+    pub delays_us: Vec<u32>,
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use forward::Codec;
+
+    const MAPPING: Line = Line {
+        rtp: 0,
+        at: 0,
+        rate: 90_000,
+    };
+
+    #[test]
+    fn extension_id_is_read_from_the_offer() {
+        let extmap =
+            |id: &str| format!("v=0\r\nm=video 9 X 96\r\na=extmap:1 urn:x\r\na=extmap:{id} {ABS_CAPTURE_TIME_URI}\r\n");
+        for (offer, expect) in [
+            (extmap("9"), Some(9)),
+            (extmap("9/sendonly"), Some(9)),
+            (extmap("0"), None),
+            (extmap("300"), None),
+            (format!("a=extmap:4 {ABS_CAPTURE_TIME_URI}x\r\n"), None),
+            (String::new(), None),
+        ] {
+            assert_eq!(capture_time_extension_id(&offer), expect, "{offer}");
+        }
+    }
+
+    #[test]
+    fn delays_accumulate_per_node_and_updates_are_rate_limited() {
+        let origin = CaptureTiming::default();
+        assert_eq!((origin.due_update(0), origin.delays_us()), (None, vec![]));
+        origin.set(MAPPING, &[]);
+        origin.frame_completed(90_000, 1_005_000);
+        // A frame that is replayed a minute later.
+        origin.frame_completed(90_000, 61_000_000);
+        let (mapping, delays) = origin.due_update(10).unwrap();
+        assert_eq!((mapping, &delays[..]), (MAPPING, &[5_000][..]));
+        assert_eq!(
+            (origin.due_update(259), origin.due_update(260)),
+            (None, Some((MAPPING, delays.clone())))
+        );
+        let relay = CaptureTiming::default();
+        relay.set(mapping.moved(7), &delays);
+        relay.frame_completed(90_000, 1_045_007);
+        assert_eq!(relay.delays_us(), [5_000, 45_000]);
+    }
+
+    #[test]
+    fn parent_mapping_is_converted_to_the_local_clock() {
+        let clocks = ParentClocks::default();
+        assert_eq!(clocks.to_local(7, MAPPING), None);
+        clocks.add_sample(7, (100, 5_000 + 110, 120));
+        assert_eq!(clocks.to_local(7, MAPPING.moved(5_000)), Some(MAPPING));
+    }
+
+    #[test]
+    fn capture_info_uses_the_viewers_rtp_timestamps() {
+        let clock = MediaClock(Instant::now());
+        let track = Arc::new(Track::new(0, Codec::Vp8, String::new(), 64, 0));
+        let timeline = ViewerTimeline::default();
+        timeline.set(&track, 1_000);
+        assert_eq!(timeline.capture_info(clock), None);
+        track.capture.set(MAPPING, &[]);
+        let before = MAPPING.rtp(clock.us());
+        let info = timeline.capture_info(clock).unwrap();
+        let after = MAPPING.rtp(clock.us());
+        assert!(
+            (before..=after).contains(&(info.rtp - 1_000)),
+            "{before} {info:?} {after}"
+        );
+        drop(track);
+        assert_eq!(timeline.capture_info(clock), None, "the track has ended");
+    }
+}

@@ -1,0 +1,586 @@
+//! `StreamHub`: one auction's stream on this node, and its fan-out to workers and child relays.
+//!
+//! ```text
+//!   publisher or trunk --push--> Track (ring buffer, latest GOP, keyframe request throttle)
+//!                                  |-- wakeup --> workers with viewers of this hub (each viewer has a cursor in the ring)
+//!                                  '-- packet --> trunk (one copy per child relay)
+//! ```
+//!
+//! Each track has one writer: the publisher's task or the relay socket's. Readers hold the track's lock only to clone a
+//! few `Arc`s. A wakeup carries no packet, so worker queues cannot fill up with media: a busy worker finds several
+//! packets in the ring at once.
+
+pub(crate) mod capture_time;
+mod fence;
+mod resolution;
+pub(crate) mod sps;
+pub(crate) mod tap;
+
+use crate::metrics;
+use crate::stream::capture_time::CaptureTiming;
+use crate::stream::fence::StreamFence;
+use crate::stream::tap::Tap;
+use arc_swap::{ArcSwap, ArcSwapOption};
+use bytes::Bytes;
+use forward::Codec;
+use forward::keyframe::KeyframeGate;
+use forward::layers::{self, Layer, Meter};
+use forward::parity::Parity;
+use forward::replay::Group;
+use forward::ring::{Inserted, Ring};
+use forward::rtp::Header;
+use forward::subscription::Demand;
+use forward::tracks::{Tracks, Wants};
+use parking_lot::Mutex;
+use std::ops::Deref;
+use std::sync::atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+/// Monotonic time since the SFU started. All times passed to `forward` come from this clock.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MediaClock(pub(crate) Instant);
+
+impl MediaClock {
+    pub(crate) fn ms(self) -> u64 {
+        self.0.elapsed().as_millis() as u64
+    }
+
+    pub(crate) fn us(self) -> i64 {
+        self.us_at(Instant::now())
+    }
+
+    /// The reading at a past or future instant. Negative before the clock's start.
+    pub(crate) fn us_at(self, at: Instant) -> i64 {
+        let since = at.saturating_duration_since(self.0).as_micros() as i64;
+        since - self.0.saturating_duration_since(at).as_micros() as i64
+    }
+}
+
+/// A received RTP packet with its parsed header and arrival time.
+#[derive(Debug)]
+pub(crate) struct StoredPacket {
+    pub(crate) raw: Bytes,
+    pub(crate) header: Header,
+    pub(crate) at: Instant,
+}
+
+/// The part of a track that is behind its lock.
+pub(crate) struct TrackState {
+    pub(crate) ring: Ring<Arc<StoredPacket>>,
+    pub(crate) gop: Group,
+    throttle: KeyframeGate,
+    meter: Meter,
+}
+
+/// One audio track, video track or simulcast layer.
+pub(crate) struct Track {
+    /// Identifies the track in trunk frames.
+    pub(crate) number: u8,
+    pub(crate) codec: Codec,
+    pub(crate) fmtp: String,
+    /// The simulcast RID. Empty without simulcast.
+    pub(crate) layer: String,
+    state: Mutex<TrackState>,
+    /// Height of the latest keyframe. 0 if unknown.
+    height: AtomicU16,
+    /// Bits per second, as reported by the parent. 0 at the origin, or if the track is inactive.
+    parent_rate: AtomicU64,
+    /// Local downtracks that receive this track or are switching to it.
+    guards: AtomicU64,
+    pub(crate) capture: CaptureTiming,
+    /// FEC encoder for children behind long, lossy links.
+    pub(crate) fec: Mutex<Parity>,
+    pub(crate) packets: AtomicU64,
+    pub(crate) frames: AtomicU64,
+    pub(crate) lost: AtomicU64,
+    pub(crate) fec_recovered: AtomicU64,
+}
+
+impl Track {
+    pub(crate) fn new(number: u8, codec: Codec, fmtp: String, ring: usize, keyframe_gap_ms: u64) -> Track {
+        let state = TrackState {
+            ring: Ring::new(ring),
+            gop: Group::default(),
+            throttle: KeyframeGate::new(keyframe_gap_ms),
+            meter: Meter::default(),
+        };
+        Track {
+            number,
+            codec,
+            fmtp,
+            layer: String::new(),
+            state: Mutex::new(state),
+            height: AtomicU16::new(0),
+            parent_rate: AtomicU64::new(0),
+            guards: AtomicU64::new(0),
+            capture: CaptureTiming::default(),
+            fec: Mutex::default(),
+            packets: AtomicU64::new(0),
+            frames: AtomicU64::new(0),
+            lost: AtomicU64::new(0),
+            fec_recovered: AtomicU64::new(0),
+        }
+    }
+
+    /// Marks the track as the simulcast layer with this RID.
+    pub(crate) fn with_layer(self, layer: &str) -> Track {
+        Track {
+            layer: layer.into(),
+            ..self
+        }
+    }
+
+    /// The track's current bitrate, height and activity, for layer selection.
+    pub(crate) fn layer_status(&self, now: u64) -> Layer {
+        let (rate, heard) = self.read(|state| (state.meter.rate(), state.meter.heard()));
+        let parent_rate = self.parent_rate.load(Ordering::Relaxed);
+        Layer {
+            track: self.number,
+            rate: if parent_rate > 0 { parent_rate } else { rate },
+            height: self.height.load(Ordering::Relaxed),
+            // A layer that the parent has counts as active, even if this node is not subscribed to it.
+            heard: if parent_rate > 0 { now } else { heard },
+        }
+    }
+
+    /// Stores the bitrate and height that the parent reports.
+    pub(crate) fn set_parent_stats(&self, rate: u64, height: u16) {
+        self.parent_rate.store(rate, Ordering::Relaxed);
+        if height > 0 {
+            self.height.store(height, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn read<R>(&self, f: impl FnOnce(&TrackState) -> R) -> R {
+        f(&self.state.lock())
+    }
+
+    /// Clears the cache when a relay resubscribes to the track. The old packets are not contiguous with the new ones,
+    /// so no viewer may start from them.
+    fn clear_cache(&self) {
+        let mut state = self.state.lock();
+        state.ring.clear();
+        state.gop = Group::default();
+    }
+
+    /// Notes that the latest GOP has been requested from the parent.
+    pub(crate) fn on_gop_requested(&self) {
+        if self.codec.is_video() {
+            self.state.lock().gop.ask();
+        }
+    }
+
+    /// Notes which packets the parent is sending in response (see `Group::comes`).
+    pub(crate) fn on_gop_announced(&self, burst: Option<(u64, u64)>) {
+        self.state.lock().gop.comes(burst);
+    }
+
+    /// Where a new child relay starts in this track. `None` while this node is still waiting for the GOP itself.
+    pub(crate) fn start_point(&self, now: u64, age_max: u64) -> Option<StartPoint> {
+        let state = self.state.lock();
+        if state.gop.is_coming() {
+            return None;
+        }
+        let newest = state.ring.newest()?;
+        let start = state.gop.replay_from(now, age_max, state.ring.oldest());
+        Some(StartPoint {
+            first: start.unwrap_or(newest + 1),
+            newest,
+            age: start
+                .and(state.gop.since())
+                .map_or(0, |since| now.saturating_sub(since)),
+        })
+    }
+
+    /// Caches a packet. Returns whether it was new (neither a duplicate nor too late), and whether a keyframe request
+    /// is due.
+    fn insert(&self, sequence: u64, stored: Arc<StoredPacket>, now: u64) -> (bool, bool) {
+        let payload = &stored.raw[stored.header.payload.clone()];
+        let keyframe = self.codec.is_video() && self.codec.starts_keyframe(payload);
+        if keyframe && let Some((_, height)) = resolution::size(self.codec, payload) {
+            self.height.store(height, Ordering::Relaxed);
+        }
+        let (header, length) = (&stored.header, stored.raw.len());
+        let (marker, timestamp) = (header.marker, header.timestamp);
+        let mut state = self.state.lock();
+        if state.ring.insert(sequence, stored) != Inserted::Kept {
+            return (false, false);
+        }
+        state.meter.packet(length, now);
+        if keyframe {
+            state.gop.keyframe(sequence, timestamp, now);
+            state.throttle.arrived();
+        }
+        state.gop.packet(sequence);
+        self.packets.fetch_add(1, Ordering::Relaxed);
+        self.frames
+            .fetch_add(u64::from(marker && self.codec.is_video()), Ordering::Relaxed);
+        (true, state.throttle.due(now))
+    }
+}
+
+/// The range of cached packets that a new child relay starts with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct StartPoint {
+    /// Start of the latest GOP, or the next packet to arrive if there is no recent GOP.
+    pub(crate) first: u64,
+    pub(crate) newest: u64,
+    /// Time since the first packet arrived.
+    pub(crate) age: u64,
+}
+
+/// Counts a local viewer's interest in a track. A relay stays subscribed to the track while any guard exists.
+pub(crate) struct TrackGuard {
+    hub: Arc<StreamHub>,
+    pub(crate) track: Arc<Track>,
+}
+
+impl TrackGuard {
+    pub(crate) fn new(hub: &Arc<StreamHub>, track: &Arc<Track>) -> TrackGuard {
+        if track.guards.fetch_add(1, Ordering::AcqRel) == 0 {
+            hub.update_wanted_tracks();
+        }
+        TrackGuard {
+            hub: hub.clone(),
+            track: track.clone(),
+        }
+    }
+}
+
+impl Deref for TrackGuard {
+    type Target = Arc<Track>;
+
+    fn deref(&self) -> &Arc<Track> {
+        &self.track
+    }
+}
+
+impl Drop for TrackGuard {
+    fn drop(&mut self) {
+        if self.track.guards.fetch_sub(1, Ordering::AcqRel) == 1 {
+            self.hub.update_wanted_tracks();
+        }
+    }
+}
+
+/// Sends keyframe requests upstream, to the publisher or the parent relay.
+pub(crate) trait KeyframeSource: Send + Sync {
+    /// Requests a keyframe. The caller has already coalesced and throttled the requests.
+    fn request_keyframe(&self, track: u8);
+}
+
+/// One publication, from its first packet until its publisher leaves.
+pub(crate) struct LiveStream {
+    pub(crate) id: String,
+    /// Identifies the stream in trunk frames.
+    pub(crate) number: u64,
+    pub(crate) epoch: u32,
+    /// Whether the publisher is connected to this node.
+    pub(crate) origin: bool,
+    /// Grows as tracks appear, and never shrinks.
+    pub(crate) tracks: ArcSwap<Vec<Arc<Track>>>,
+    pub(crate) source: Box<dyn KeyframeSource>,
+    /// Set if this node records the stream.
+    pub(crate) tap: OnceLock<Tap>,
+}
+
+impl LiveStream {
+    pub(crate) fn track(&self, number: u8) -> Option<Arc<Track>> {
+        self.tracks.load().iter().find(|t| t.number == number).cloned()
+    }
+
+    pub(crate) fn video(&self) -> Option<Arc<Track>> {
+        self.tracks.load().iter().find(|t| t.codec.is_video()).cloned()
+    }
+
+    /// The active simulcast layers, lowest first. Empty without simulcast.
+    pub(crate) fn layers(&self, now: u64) -> Vec<Layer> {
+        let tracks = self.tracks.load();
+        let named = tracks.iter().filter(|track| !track.layer.is_empty());
+        let mut layers: Vec<Layer> = named.map(|track| track.layer_status(now)).collect();
+        layers::sort(&mut layers);
+        layers
+    }
+
+    /// The tracks needed on this node: every non-simulcast track, every layer with a viewer, and the lowest layer, on
+    /// which the next viewer will start.
+    fn needed(&self, now: u64) -> Tracks {
+        let lowest = self.layers(now).first().map(|layer| layer.track);
+        let tracks = self.tracks.load();
+        let needed = tracks.iter().filter(|track| {
+            let followed = track.guards.load(Ordering::Acquire) > 0;
+            track.layer.is_empty() || followed || Some(track.number) == lowest
+        });
+        needed.fold(Tracks::NONE, |all, track| all.with(track.number))
+    }
+
+    /// Adds a track unless one with its number exists.
+    pub(crate) fn add(&self, track: Arc<Track>) {
+        self.tracks.rcu(|tracks| {
+            let mut tracks = Vec::clone(tracks);
+            if tracks.iter().all(|t| t.number != track.number) {
+                tracks.push(track.clone());
+            }
+            tracks
+        });
+    }
+}
+
+/// Why a worker is woken. A higher value supersedes a pending lower one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Wakeup {
+    /// Part of a video frame has arrived. The worker waits briefly for the rest, to send it in one batch.
+    FrameStarted = 1,
+    /// A frame is complete, audio has arrived, or the stream has changed.
+    Immediate = 2,
+}
+
+/// Wakes one worker. Returns false if its queue is full.
+pub(crate) struct WorkerWaker {
+    pub(crate) wake: Box<dyn Fn(&Arc<StreamHub>, Wakeup) -> bool + Send + Sync>,
+}
+
+/// Forwards packets to child relays.
+pub(crate) trait RelaySink: Send + Sync {
+    fn forward(&self, nodes: &[u64], live: &LiveStream, track: u8, sequence: u64, stored: &Arc<StoredPacket>);
+}
+
+/// The part of a hub's state that other tasks watch.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct HubStatus {
+    /// Id and track count of the live stream.
+    pub(crate) live: Option<(String, usize)>,
+    /// The origin node, according to the auction.
+    pub(crate) origin: Option<u64>,
+    /// Whether a publisher is connected to this node.
+    pub(crate) local: bool,
+    /// Whether a viewer or child relay wants the stream.
+    pub(crate) wanted: bool,
+    /// The tracks that are wanted.
+    pub(crate) tracks: Tracks,
+}
+
+/// One auction's stream on this node. It outlives individual publications.
+pub(crate) struct StreamHub {
+    pub(crate) auction: String,
+    pub(crate) live: ArcSwapOption<LiveStream>,
+    pub(crate) demand: Mutex<Demand>,
+    /// Per worker: its pending `Wakeup` (0 for none) and its number of viewers of this hub.
+    pending: Vec<(AtomicU8, AtomicU64)>,
+    workers: Arc<Vec<WorkerWaker>>,
+    children: Arc<dyn RelaySink>,
+    /// The tracks that each child relay subscribes to.
+    child_tracks: Mutex<Wants>,
+    /// Child nodes indexed by track number: a lock-free snapshot for the packet path.
+    children_by_track: ArcSwap<Vec<Vec<u64>>>,
+    pub(crate) status: watch::Sender<HubStatus>,
+    /// The local publisher of the live stream.
+    pub(crate) publisher: Mutex<Option<PublisherHandle>>,
+    /// Publishers that are connecting or connected. They keep the hub from being removed.
+    pub(crate) pins: AtomicU64,
+    /// The parent whose packets this node accepts, if the stream is relayed.
+    pub(crate) parent: watch::Sender<Option<u64>>,
+    pub(crate) fence: Mutex<StreamFence>,
+    /// Stops the hub's upstream task.
+    pub(crate) stop: CancellationToken,
+    pub(crate) replay_age_ms: u64,
+    clock: MediaClock,
+}
+
+/// Identifies and stops a hub's local publisher.
+pub(crate) struct PublisherHandle {
+    pub(crate) session: String,
+    pub(crate) stop: CancellationToken,
+    /// Whether the auction has named this node as the origin. After that, a different origin means that the seller
+    /// moved.
+    pub(crate) confirmed: bool,
+}
+
+impl StreamHub {
+    pub(crate) fn new(
+        auction: &str,
+        workers: Arc<Vec<WorkerWaker>>,
+        children: Arc<dyn RelaySink>,
+        clock: MediaClock,
+        replay_age: Duration,
+    ) -> Arc<StreamHub> {
+        Arc::new(StreamHub {
+            publisher: Mutex::new(None),
+            pins: AtomicU64::new(0),
+            parent: watch::channel(None).0,
+            fence: Mutex::default(),
+            stop: CancellationToken::new(),
+            replay_age_ms: replay_age.as_millis() as u64,
+            auction: auction.into(),
+            live: ArcSwapOption::empty(),
+            demand: Mutex::new(Demand::default()),
+            pending: workers.iter().map(|_| Default::default()).collect(),
+            workers,
+            children,
+            child_tracks: Mutex::default(),
+            children_by_track: ArcSwap::default(),
+            status: watch::channel(HubStatus::default()).0,
+            clock,
+        })
+    }
+
+    /// Caches an incoming packet and fans it out to the recorder, child relays and workers.
+    pub(crate) fn push(self: &Arc<StreamHub>, live: &Arc<LiveStream>, track: &Track, sequence: u64, raw: Bytes) {
+        let Ok(header) = Header::parse(&raw) else {
+            metrics::dropped("malformed");
+            return;
+        };
+        let at = Instant::now();
+        let stored = Arc::new(StoredPacket { raw, header, at });
+        let (fresh, should_request) = track.insert(sequence, stored.clone(), self.clock.ms());
+        if should_request {
+            live.source.request_keyframe(track.number);
+        }
+        if !fresh {
+            return;
+        }
+        if let Some(tap) = live.tap.get() {
+            tap.offer(track.number, sequence, &stored);
+        }
+        if stored.header.marker && track.codec.is_video() {
+            track
+                .capture
+                .frame_completed(stored.header.timestamp, self.clock.us_at(stored.at));
+        }
+        let children_by_track = self.children_by_track.load();
+        if let Some(nodes) = children_by_track
+            .get(usize::from(track.number))
+            .filter(|nodes| !nodes.is_empty())
+        {
+            self.children.forward(nodes, live, track.number, sequence, &stored);
+        }
+        let is_partial_frame = track.codec.is_video() && !stored.header.marker;
+        self.wake_workers(if is_partial_frame {
+            Wakeup::FrameStarted
+        } else {
+            Wakeup::Immediate
+        });
+    }
+
+    /// Wakes each worker that has viewers of this hub, unless an equal or stronger wakeup is pending.
+    fn wake_workers(self: &Arc<StreamHub>, wakeup: Wakeup) {
+        for (waker, (pending, viewers)) in self.workers.iter().zip(&self.pending) {
+            let needed =
+                viewers.load(Ordering::Relaxed) > 0 && pending.fetch_max(wakeup as u8, Ordering::AcqRel) < wakeup as u8;
+            if needed && !(waker.wake)(self, wakeup) {
+                // The worker's queue is full. The next packet retries.
+                pending.store(0, Ordering::Release);
+            }
+        }
+    }
+
+    /// Clears a worker's pending wakeup, so that the next packet wakes it again.
+    pub(crate) fn clear_wakeup(&self, worker: usize) {
+        if let Some((pending, _)) = self.pending.get(worker) {
+            pending.store(0, Ordering::Release);
+        }
+    }
+
+    pub(crate) fn count_worker_viewer(&self, worker: usize, joined: bool) {
+        if let Some((_, viewers)) = self.pending.get(worker) {
+            if joined {
+                viewers.fetch_add(1, Ordering::Relaxed);
+            } else {
+                viewers.fetch_sub(1, Ordering::Relaxed);
+            }
+        }
+    }
+
+    /// Requests a keyframe for a viewer or child relay, subject to the track's throttle.
+    pub(crate) fn request_keyframe(&self, live: &LiveStream, track: &Track) {
+        let should_request = track.codec.is_video() && {
+            let mut state = track.state.lock();
+            // A GOP in flight from the parent satisfies the request. If it never arrives, the throttle repeats the
+            // request.
+            state.throttle.ask(self.clock.ms()) && !state.gop.is_coming()
+        };
+        if should_request {
+            live.source.request_keyframe(track.number);
+        }
+    }
+
+    /// Replaces or clears the live stream. Also call this after adding tracks to it.
+    pub(crate) fn set_live(self: &Arc<StreamHub>, live: Option<Arc<LiveStream>>) {
+        let named = live.as_ref().map(|live| (live.id.clone(), live.tracks.load().len()));
+        let id = |live: &Option<(String, usize)>| live.as_ref().map(|(id, _)| id.clone());
+        if id(&self.status.borrow().live) != id(&named) {
+            self.demand(Demand::another_stream);
+        }
+        self.live.store(live);
+        self.status
+            .send_if_modified(|status| std::mem::replace(&mut status.live, named.clone()) != named);
+        self.update_wanted_tracks();
+        self.wake_workers(Wakeup::Immediate);
+    }
+
+    /// Clears the live stream if it is still `id`. Returns whether it was.
+    pub(crate) fn clear_live(self: &Arc<StreamHub>, id: &str) -> bool {
+        let current = self.live.load().as_ref().is_some_and(|live| live.id == id);
+        if current {
+            self.set_live(None);
+        }
+        current
+    }
+
+    /// Modifies the set of viewers and leases, and propagates the change to the packet path and the upstream task.
+    pub(crate) fn demand<R>(&self, change: impl FnOnce(&mut Demand) -> R) -> R {
+        let mut demand = self.demand.lock();
+        let result = change(&mut demand);
+        let nodes: Vec<u64> = demand.fed().collect();
+        let children_by_track = self.child_tracks.lock().by_track(&nodes);
+        if **self.children_by_track.load() != children_by_track {
+            self.children_by_track.store(Arc::new(children_by_track));
+        }
+        let wanted = demand.is_wanted();
+        drop(demand);
+        self.status
+            .send_if_modified(|status| std::mem::replace(&mut status.wanted, wanted) != wanted);
+        self.update_wanted_tracks();
+        result
+    }
+
+    /// Sets the tracks that a child relay subscribes to.
+    pub(crate) fn set_child_tracks(&self, node: u64, tracks: Tracks) {
+        let nodes: Vec<u64> = self.demand.lock().leased().collect();
+        self.child_tracks.lock().want(node, tracks, &nodes);
+        self.demand(|_| {});
+    }
+
+    pub(crate) fn child_tracks_of(&self, node: u64) -> Tracks {
+        self.child_tracks.lock().of(node)
+    }
+
+    /// Recomputes the tracks needed by this node and its children, and notifies the upstream task.
+    pub(crate) fn update_wanted_tracks(&self) {
+        let live = self.live.load();
+        let local = live.as_ref().map_or(Tracks::ALL, |live| live.needed(self.clock.ms()));
+        let nodes: Vec<u64> = self.demand.lock().leased().collect();
+        let tracks = local.and(self.child_tracks.lock().together(&nodes));
+        self.status.send_if_modified(|status| {
+            let before = std::mem::replace(&mut status.tracks, tracks);
+            if let Some(relayed) = live.as_ref().filter(|live| !live.origin) {
+                let known = relayed.tracks.load();
+                let back = |track: &&Arc<Track>| tracks.has(track.number) && !before.has(track.number);
+                known.iter().filter(back).for_each(|track| track.clear_cache());
+            }
+            before != tracks
+        });
+    }
+
+    /// Whether the hub has no publisher, stream, viewer or child, and can be removed.
+    pub(crate) fn is_idle(&self) -> bool {
+        let status = self.status.borrow();
+        !status.local && !status.wanted && status.live.is_none() && self.pins.load(Ordering::Acquire) == 0
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,411 @@
+//! `Viewer`: one WHEP session, with its transport and up to one audio and one video downtrack.
+//!
+//! A viewer stays attached to its hub while the stream gains tracks, ends or is replaced. `layer_allocator` chooses its
+//! simulcast layer.
+
+mod downtrack;
+pub(crate) mod layer_allocator;
+pub(crate) mod rtcp;
+
+use crate::metrics::{self, PeerKind};
+use crate::net::send_batch::SendBatch;
+use crate::signaling::subscriber_answer::NegotiatedMedia;
+use crate::stream::capture_time::ViewerTimeline;
+use crate::stream::{LiveStream, MediaClock, StoredPacket, StreamHub, Track};
+use crate::subscriber::downtrack::{DownTrack, SendContext};
+use crate::subscriber::layer_allocator::{LayerAllocator, LayerPreference};
+use crate::subscriber::rtcp::{SenderInfo, sender_report};
+use crate::transport::ViewerTransport;
+use forward::feedback::Feedback;
+use forward::layers::Layer;
+use forward::resend::{Answer, RTT_UNKNOWN, round_trip};
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+/// Maximum retransmissions per viewer and report interval, which limits amplification by NACKs.
+const RETRANSMITS_MAX: u32 = 1_000;
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// Seconds from the NTP epoch (1900) to the Unix epoch (1970).
+const NTP_EPOCH: u64 = 2_208_988_800;
+
+/// Packets read from the rings during one wakeup, shared by viewers with the same cursor. Its buffers are reused.
+#[derive(Default)]
+pub(crate) struct ReadCache {
+    /// Only the first `used` entries are valid.
+    reads: Vec<PacketRange>,
+    used: usize,
+}
+
+#[derive(Default)]
+pub(crate) struct PacketRange {
+    track: u8,
+    from: u64,
+    /// One past the newest sequence number.
+    pub(crate) until: u64,
+    pub(crate) packets: Vec<(u64, Arc<StoredPacket>)>,
+}
+
+impl ReadCache {
+    /// Releases the packets and keeps the buffers.
+    pub(crate) fn clear(&mut self) {
+        for batch in &mut self.reads[..self.used] {
+            batch.packets.clear();
+        }
+        self.used = 0;
+    }
+
+    pub(crate) fn gather(&mut self, track: &Track, from: u64) -> &PacketRange {
+        let known = self.reads[..self.used]
+            .iter()
+            .position(|b| b.track == track.number && b.from == from);
+        let index = known.unwrap_or_else(|| {
+            if self.used == self.reads.len() {
+                self.reads.push(PacketRange::default());
+            }
+            self.reads[self.used].fill(track, from);
+            self.used += 1;
+            self.used - 1
+        });
+        &self.reads[index]
+    }
+}
+
+impl PacketRange {
+    fn fill(&mut self, track: &Track, from: u64) {
+        (self.track, self.from) = (track.number, from);
+        track.read(|state| {
+            self.until = state.ring.newest().map_or(from, |newest| newest + 1).max(from);
+            for number in from.max(state.ring.oldest())..self.until {
+                self.packets
+                    .extend(state.ring.get(number).map(|packet| (number, packet.clone())));
+            }
+        });
+    }
+}
+
+/// The result of `Viewer::send_pending`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct SendOutcome {
+    /// Packets sent.
+    pub(crate) sent: u64,
+    /// Arrival time of the oldest live packet sent.
+    pub(crate) oldest: Option<Instant>,
+    /// Whether a paced GOP replay has more to send.
+    pub(crate) has_more: bool,
+}
+
+/// One WHEP session.
+pub(crate) struct Viewer {
+    pub(crate) number: u64,
+    pub(crate) transport: Box<dyn ViewerTransport>,
+    pub(crate) created_at: Instant,
+    guard: ViewerGuard,
+    live: Option<Arc<LiveStream>>,
+    downtracks: Vec<DownTrack>,
+    allocator: LayerAllocator,
+    retransmits: u32,
+    /// Round-trip time from the viewer's receiver reports.
+    rtt_ms: u64,
+    reported_at: Instant,
+    /// Shared with `Media::capture_info`.
+    pub(crate) timeline: Arc<ViewerTimeline>,
+}
+
+/// Counts a viewer towards its hub's demand until dropped. It is created with the offer, so that a relay subscribes to
+/// its parent during the handshake.
+pub(crate) struct ViewerGuard {
+    hub: Arc<StreamHub>,
+}
+
+impl ViewerGuard {
+    pub(crate) fn new(hub: &Arc<StreamHub>) -> ViewerGuard {
+        hub.demand(|demand| demand.viewer_came());
+        metrics::viewers(1.0);
+        ViewerGuard { hub: hub.clone() }
+    }
+}
+
+impl Drop for ViewerGuard {
+    fn drop(&mut self) {
+        self.hub.demand(|demand| demand.viewer_left());
+        metrics::viewers(-1.0);
+    }
+}
+
+impl Viewer {
+    pub(crate) fn new(
+        number: u64,
+        transport: Box<dyn ViewerTransport>,
+        guard: ViewerGuard,
+        negotiated: Vec<NegotiatedMedia>,
+        now: Instant,
+    ) -> Viewer {
+        let has_twcc = negotiated.iter().any(NegotiatedMedia::has_twcc);
+        Viewer {
+            number,
+            transport,
+            created_at: now,
+            guard,
+            live: None,
+            downtracks: negotiated.into_iter().map(DownTrack::new).collect(),
+            allocator: LayerAllocator::new(has_twcc),
+            retransmits: 0,
+            rtt_ms: RTT_UNKNOWN,
+            reported_at: now,
+            timeline: Arc::default(),
+        }
+    }
+
+    pub(crate) fn hub(&self) -> &Arc<StreamHub> {
+        &self.guard.hub
+    }
+
+    /// Records the completion of the handshake.
+    pub(crate) fn record_join(&self) {
+        metrics::joined(self.created_at.elapsed());
+    }
+
+    /// Binds the downtracks after the hub's stream has changed or gained a track.
+    fn bind_tracks(&mut self, clock: MediaClock) {
+        let live = self.guard.hub.live.load_full();
+        let same = match (&self.live, &live) {
+            (Some(current), Some(live)) => Arc::ptr_eq(current, live),
+            (None, None) => true,
+            _ => false,
+        };
+        if !same {
+            self.downtracks.iter_mut().for_each(DownTrack::unbind);
+            self.live = live;
+        }
+        let Some(live) = &self.live else { return };
+        for downtrack in self
+            .downtracks
+            .iter_mut()
+            .filter(|downtrack| downtrack.track().is_none())
+        {
+            let layers = if downtrack.negotiated.video {
+                live.layers(clock.ms())
+            } else {
+                Vec::new()
+            };
+            let first = match layers.is_empty() {
+                true => None,
+                false => self.allocator.target(live, &layers, clock.ms()),
+            };
+            let tracks = live.tracks.load();
+            let fits = |t: &&Arc<Track>| match first {
+                Some(number) => t.number == number,
+                None => t.codec.is_video() == downtrack.negotiated.video,
+            };
+            let Some(track) = tracks.iter().find(fits) else {
+                continue;
+            };
+            let hub = &self.guard.hub;
+            if downtrack.bind(hub, track, clock) && track.codec.is_video() {
+                downtrack.start(Instant::now());
+                if !downtrack.is_forwarding() {
+                    hub.request_keyframe(live, track);
+                }
+            }
+        }
+    }
+
+    /// Queues new packets of every downtrack.
+    pub(crate) fn send_pending(
+        &mut self,
+        clock: MediaClock,
+        reads: &mut ReadCache,
+        out: &mut SendBatch,
+    ) -> SendOutcome {
+        self.bind_tracks(clock);
+        let Viewer {
+            downtracks,
+            transport,
+            live,
+            guard,
+            timeline,
+            allocator,
+            ..
+        } = self;
+        let mut ctx = SendContext {
+            transport: transport.as_mut(),
+            allocator,
+            out,
+            clock,
+        };
+        let mut outcome = SendOutcome::default();
+        for downtrack in downtracks {
+            let lost = downtrack.send_pending(reads, &mut ctx, &mut outcome);
+            let Some(track) = downtrack.track() else { continue };
+            if let (true, Some(live)) = (lost, &live) {
+                guard.hub.request_keyframe(live, track);
+            }
+            if downtrack.negotiated.video && downtrack.is_forwarding() {
+                timeline.set(track, downtrack.offsets.timestamp(0));
+                downtrack.pad(&mut ctx);
+            }
+        }
+        outcome
+    }
+
+    pub(crate) fn set_layer_preference(&mut self, preference: LayerPreference, clock: MediaClock) {
+        self.allocator.preference = preference;
+        self.select_layer(clock);
+    }
+
+    /// Updates the bandwidth estimate and reconsiders the layer.
+    pub(crate) fn on_twcc(&mut self, feedback: &Feedback, clock: MediaClock) {
+        let Some(estimate) = self.allocator.on_twcc(feedback) else {
+            return;
+        };
+        // While a downswitch is pending, overuse is caused by the old layer and must not trigger another one.
+        let is_switching_down = estimate.strained && self.downtracks.iter().any(DownTrack::is_switching_down);
+        let layers = self.layers(clock);
+        if !is_switching_down {
+            self.allocator.on_estimate(estimate, &layers, clock.ms());
+        }
+        self.update_target(&layers, clock);
+    }
+
+    /// Sets the number of layers to drop because the worker is overloaded.
+    pub(crate) fn set_shed_layers(&mut self, layers: u8) {
+        self.allocator.shed_layers = layers;
+    }
+
+    /// Selects the viewer's layer and starts switching to it.
+    pub(crate) fn select_layer(&mut self, clock: MediaClock) {
+        self.update_target(&self.layers(clock), clock);
+    }
+
+    fn layers(&self, clock: MediaClock) -> Vec<Layer> {
+        let live = self.live.as_ref();
+        live.map(|live| live.layers(clock.ms())).unwrap_or_default()
+    }
+
+    fn update_target(&mut self, layers: &[Layer], clock: MediaClock) {
+        let Some(live) = &self.live else { return };
+        let Some(downtrack) = self.downtracks.iter_mut().find(|downtrack| downtrack.negotiated.video) else {
+            return;
+        };
+        let Some(current) = downtrack.track().filter(|track| !track.layer.is_empty()).cloned() else {
+            return;
+        };
+        let target_track = self.allocator.target(live, layers, clock.ms());
+        if let Some(track) = target_track.and_then(|number| live.track(number)) {
+            let rank = |number| layers.iter().position(|layer| layer.track == number);
+            // Leaving an inactive layer is not an upswitch: the viewer has no video, so the keyframe is requested at
+            // once.
+            let higher = rank(current.number).is_some_and(|current| rank(track.number) > Some(current));
+            downtrack.set_target(&self.guard.hub, live, &track, higher, clock);
+        }
+    }
+
+    /// Serves a NACK from the shared ring.
+    pub(crate) fn on_nack(&mut self, ssrc: u32, numbers: &[u16], clock: MediaClock, out: &mut SendBatch) {
+        let Viewer {
+            downtracks,
+            transport,
+            allocator,
+            retransmits,
+            rtt_ms,
+            ..
+        } = self;
+        let mut ctx = SendContext {
+            transport: transport.as_mut(),
+            allocator,
+            out,
+            clock,
+        };
+        let now = clock.ms();
+        let Some(downtrack) = downtracks
+            .iter_mut()
+            .find(|downtrack| downtrack.negotiated.ssrc == ssrc)
+        else {
+            return;
+        };
+        let Some(track) = downtrack.track().cloned() else {
+            return;
+        };
+        let mut sent = 0;
+        for number in numbers {
+            if *retransmits >= RETRANSMITS_MAX {
+                metrics::dropped("retransmits");
+                break;
+            }
+            let Some(source) = downtrack.offsets.source_of(*number) else {
+                continue;
+            };
+            let Some(stored) = track.read(|state| state.ring.get(source).cloned()) else {
+                continue;
+            };
+            match downtrack.resend_limiter.ask(source, now, *rtt_ms) {
+                Answer::Send => {}
+                Answer::UnderWay => continue,
+                Answer::GivenUp => {
+                    metrics::dropped("resends");
+                    continue;
+                }
+            }
+            *retransmits += 1;
+            sent += u64::from(downtrack.retransmit(&track, source, &stored, &mut ctx));
+        }
+        metrics::retransmitted(PeerKind::Viewer, sent);
+    }
+
+    /// Updates the round-trip time from a reception report block (RFC 3550, section 6.4.1).
+    pub(crate) fn on_reception_report(&mut self, ssrc: u32, lsr: u32, dlsr: u32) {
+        let ours = self
+            .downtracks
+            .iter()
+            .any(|downtrack| downtrack.negotiated.ssrc == ssrc);
+        if let (true, Some(now)) = (ours, ntp_now())
+            && let Some(trip) = round_trip((now >> 16) as u32, lsr, dlsr)
+        {
+            self.rtt_ms = trip;
+        }
+    }
+
+    /// Handles a PLI or FIR.
+    pub(crate) fn on_keyframe_request(&self, ssrc: u32) {
+        let downtrack = self
+            .downtracks
+            .iter()
+            .find(|downtrack| downtrack.negotiated.ssrc == ssrc);
+        if let (Some(live), Some(track)) = (&self.live, downtrack.and_then(DownTrack::keyframe_track)) {
+            self.guard.hub.request_keyframe(live, track);
+        }
+    }
+
+    /// Sends sender reports when they are due. Players use them for lip sync. A report carries the RTP timestamp being
+    /// captured now, not the latest one received, so that a track delayed upstream stays in sync.
+    pub(crate) fn send_reports(&mut self, now: Instant, clock: MediaClock, out: &mut SendBatch) {
+        if now < self.reported_at + REPORT_INTERVAL {
+            return;
+        }
+        self.reported_at = now;
+        self.retransmits = 0;
+        let Some(ntp) = ntp_now() else { return };
+        for downtrack in &self.downtracks {
+            let Some(track) = downtrack.track().filter(|_| downtrack.is_forwarding()) else {
+                continue;
+            };
+            let Some(mapping) = track.capture.mapping() else {
+                continue;
+            };
+            let report = SenderInfo {
+                ssrc: downtrack.negotiated.ssrc,
+                ntp,
+                timestamp: downtrack.offsets.timestamp(mapping.rtp(clock.us_at(now))),
+                packets: downtrack.packets,
+                octets: downtrack.octets,
+            };
+            self.transport.send_rtcp(&sender_report(report), out);
+        }
+    }
+}
+
+/// Wall-clock time as a 32.32 NTP timestamp.
+fn ntp_now() -> Option<u64> {
+    let wall = SystemTime::now().duration_since(UNIX_EPOCH).ok()?;
+    Some(((wall.as_secs() + NTP_EPOCH) << 32) | ((u64::from(wall.subsec_nanos()) << 32) / 1_000_000_000))
+}
