@@ -12,12 +12,12 @@
 //!
 //! An alert of the rules without a scene fails the run, as does one that doesn't fire or doesn't rest.
 
+mod faults;
 mod load;
 mod prometheus;
-mod scenes;
-mod tools;
+mod scenarios;
 
-use crate::cluster::{self, Cluster};
+use crate::harness::cluster::{self, Cluster};
 use anyhow::{Context as _, Result};
 use client::{Api, Dice};
 use judge::check::Status;
@@ -152,7 +152,7 @@ pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
         }
     }
     let mut dice = Dice::new(u64::from(std::process::id()));
-    let disk = tools::SmallDisk::mount(&dir.join("node3").join("data"))?;
+    let disk = faults::SmallDisk::mount(&dir.join("node3").join("data"))?;
     let binary = cluster::binary()?;
     let front = cluster::tcp(&mut dice)?;
     let mut cluster = Cluster::start(
@@ -168,7 +168,7 @@ pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
         },
     )?;
     let api = cluster.api(Duration::from_secs(6), 1)?;
-    let gate = tools::Gate::open(front, cluster.grpc(3)?).await?;
+    let gate = faults::Gate::open(front, cluster.grpc(3)?).await?;
     cluster.all_ready(&api).await?;
     let port = cluster::tcp(&mut dice)?;
     let prometheus = Prometheus::start(&options.rules, &dir.join("prometheus"), port, options.shorter).await?;
@@ -187,7 +187,7 @@ pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
         anyhow::ensure!(stage.since.elapsed() < PATIENCE, "Prometheus doesn't see the nodes");
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    let troubles = scenes::all(&mut stage, &gate, &disk, &options.only).await?;
+    let troubles = scenarios::all(&mut stage, &gate, &disk, &options.only).await?;
     let panics = stage.cluster.panics();
     let seen = std::mem::take(&mut stage.seen);
     drop(stage);
@@ -238,7 +238,7 @@ mod tests {
     #[test]
     fn every_alert_has_a_scene() {
         let rules = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/ops/alerts.yml");
-        let scenes = include_str!("alerts/scenes.rs");
+        let scenes = include_str!("alerts/scenarios.rs");
         let names = super::prometheus::names(&rules).unwrap();
         let missing: Vec<_> = names
             .iter()

@@ -20,46 +20,32 @@
 //! - `media`: what a viewer of video costs the node, by the hundred; what is lost, how long a packet stays.
 //! - `join`: from a viewer's offer to its first whole picture, at the origin and behind a relay; then what is lost on the way.
 
-mod archive;
-mod bids;
-mod chat;
-mod child;
-mod core;
-mod daylight;
-mod failover;
-mod flat;
-mod goods;
+mod api;
+mod availability;
 mod history;
 mod idle;
-mod join;
-mod media;
-mod peers;
-mod reads;
-mod service;
-mod sides;
-mod storm;
-mod usage;
-mod wal;
+mod throughput;
+mod video;
 
-pub(crate) use archive::{ArchiveOptions, archive};
-pub(crate) use bids::{BidsOptions, bids};
-pub(crate) use chat::{ChatOptions, chat};
-pub(crate) use core::core;
-pub(crate) use daylight::{DrainOptions, ShiftOptions, drain, shift};
-pub(crate) use failover::{FailoverOptions, failover};
-pub(crate) use flat::{FlatOptions, flat};
-pub(crate) use goods::{GoodsOptions, goods, upload};
+pub(crate) use api::archive::{ArchiveOptions, archive};
+pub(crate) use api::chat::{ChatOptions, chat};
+pub(crate) use api::reads::{ReadsOptions, reads};
+pub(crate) use api::uploads::{GoodsOptions, goods, upload};
+pub(crate) use availability::dependency_outage::{SidesOptions, sides};
+pub(crate) use availability::failover::{FailoverOptions, failover};
+pub(crate) use availability::maintenance::{DrainOptions, ShiftOptions, drain, shift};
 pub(crate) use history::{HistoryOptions, history};
 pub(crate) use idle::{IdleOptions, idle};
-pub(crate) use join::{JoinOptions, join};
-pub(crate) use media::{MediaOptions, media};
-pub(crate) use peers::{PeersOptions, peers};
-pub(crate) use reads::{ReadsOptions, reads};
-pub(crate) use sides::{SidesOptions, sides};
-pub(crate) use storm::{StormOptions, load::load as storm_load, storm};
-pub(crate) use wal::{WalOptions, wal};
+pub(crate) use throughput::auction_count::{FlatOptions, flat};
+pub(crate) use throughput::baselines::{PeersOptions, peers};
+pub(crate) use throughput::bids::{BidsOptions, bids};
+pub(crate) use throughput::hot_auction::{StormOptions, load::load as storm_load, storm};
+pub(crate) use throughput::state_machine::core;
+pub(crate) use throughput::wal::{WalOptions, wal};
+pub(crate) use video::fanout::{MediaOptions, media};
+pub(crate) use video::join::{JoinOptions, join};
 
-use crate::cluster::{self, Cluster};
+use crate::harness::cluster::{self, Cluster};
 use anyhow::Result;
 use client::{
     Api, BidError, Dice, Role, Socket, SocketOptions,

@@ -11,9 +11,8 @@
 
 mod alerts;
 mod bench;
-mod cluster;
-mod mono;
-mod prove;
+mod harness;
+mod mutation;
 mod run;
 
 use clap::{Parser, Subcommand};
@@ -139,7 +138,9 @@ fn main() -> ExitCode {
         What::Run { plan, out, seed } => wait(run::run(&plan, &out, seed, &mut text)),
         What::Alerts(options) => wait(alerts::run(&options, &mut text)),
         What::Bench { what } => bench(&what, &mut text),
-        What::Prove { seed } => prove::prove(seed, &mut text).map(prove::status).map_err(Into::into),
+        What::Prove { seed } => mutation::prove(seed, &mut text)
+            .map(mutation::status)
+            .map_err(Into::into),
     };
     say(&text);
     match status {

@@ -13,20 +13,20 @@
 
 mod dump;
 mod nemesis;
-mod people;
 mod plan;
 mod recorder;
-mod roles;
-mod roll;
+mod role_log;
+mod rolling_upgrade;
 mod video;
-mod watch;
+mod viewers;
+mod workload;
 
 pub(crate) use plan::Plan;
 pub(crate) use recorder::Recorder;
 
-use crate::{
+use crate::harness::{
+    clock,
     cluster::{self, Cluster},
-    mono,
 };
 use anyhow::{Context as _, Result};
 use judge::{
@@ -69,7 +69,7 @@ pub(crate) async fn run(path: &Path, dir: &Path, seed: Option<u64>, out: &mut St
     recorder.write(&Record::Meta(meta(&plan, seed)));
     let healed = act(&plan, seed, &mut cluster, &recorder, &api).await?;
     recorder.write(&Record::End(End {
-        t: mono::now(),
+        t: clock::now(),
         ops: recorder.ops(),
         healed,
     }));
@@ -79,7 +79,7 @@ pub(crate) async fn run(path: &Path, dir: &Path, seed: Option<u64>, out: &mut St
     let history = History::read(&[&file])?;
     let report = check(&history);
     report.print(&history, out)?;
-    let failed = roll::failed_bids(&history);
+    let failed = rolling_upgrade::failed_bids(&history);
     let _ = writeln!(out, "{failed}");
     let json = serde_json::json!({
         "plan": plan.name, "seed": seed, "started_ms": started_ms, "seconds": began.elapsed().as_secs(),
@@ -110,14 +110,14 @@ async fn act(
         Some(video) => Some(video::start(plan, video, seed, cluster.urls(), api, recorder).await?),
         None => None,
     };
-    let house = people::open(plan, api, recorder, seed).await?;
+    let house = workload::open(plan, api, recorder, seed).await?;
     let trial = match plan.upgrade_to {
-        Some(_) => Some(roll::Trial::open(api, seed).await?),
+        Some(_) => Some(rolling_upgrade::Trial::open(api, seed).await?),
         None => None,
     };
-    let roles = roles::start(&cluster.api(roles::ATTEMPT, seed)?, &house.shards(), recorder);
-    let watchers = watch::start(plan, &house, cluster.urls(), recorder, seed, &stop);
-    let crowd = people::start(plan, &house, api, recorder, seed, &stop).await?;
+    let roles = role_log::start(&cluster.api(role_log::ATTEMPT, seed)?, &house.shards(), recorder);
+    let watchers = viewers::start(plan, &house, cluster.urls(), recorder, seed, &stop);
+    let crowd = workload::start(plan, &house, api, recorder, seed, &stop).await?;
     nemesis::play(plan, &house, show.as_ref(), cluster, api, recorder).await?;
     if let Some(show) = show {
         show.finish().await;
@@ -131,7 +131,7 @@ async fn act(
     watchers.finish().await;
     if let Some(trial) = trial {
         trial.finish(api).await?;
-        roll::refuse_old(cluster, api).await?;
+        rolling_upgrade::refuse_old(cluster, api).await?;
     }
     Ok(healed && equal)
 }
@@ -140,7 +140,7 @@ fn meta(plan: &Plan, seed: u64) -> Meta {
     let rule = &plan.rule;
     Meta {
         format: 1,
-        run: format!("{}-{seed}-{}", plan.name, mono::now()),
+        run: format!("{}-{seed}-{}", plan.name, clock::now()),
         commit: std::env::var("RUSHROOM_COMMIT").unwrap_or_default(),
         profile: plan.profile.clone(),
         seed,

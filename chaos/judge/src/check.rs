@@ -12,13 +12,13 @@
 //! the product can't hide behind itself. Absent too: a black-box search for a linearization; the version in every answer
 //! is a witness, and a witness is checked in one sweep.
 
-mod c01_form;
+mod c01_well_formed;
 mod c02_replicas;
-mod c03_kept;
-mod c04_asked;
-mod c05_once;
+mod c03_durability;
+mod c04_no_phantoms;
+mod c05_idempotency;
 mod c06_rules;
-mod c07_order;
+mod c07_linearizability;
 mod c08_close;
 mod c09_clock;
 mod c10_streams;
@@ -26,7 +26,7 @@ mod c11_chat;
 mod c12_gaps;
 mod c13_coverage;
 mod c14_neighbours;
-mod stamps;
+mod timestamps;
 
 /// The hash chain of the history's document, for whoever writes one.
 pub mod hash {
@@ -34,8 +34,8 @@ pub mod hash {
 }
 
 use crate::{
-    book::Book,
     history::{History, Place},
+    index::Book,
 };
 use std::fmt;
 
@@ -226,13 +226,13 @@ impl Report {
 pub fn check(history: &History) -> Report {
     let book = Book::of(history);
     let outcomes = vec![
-        c01_form::check(history, &book),
+        c01_well_formed::check(history, &book),
         c02_replicas::check(&book),
-        c03_kept::check(&book),
-        c04_asked::check(&book),
-        c05_once::check(&book),
+        c03_durability::check(&book),
+        c04_no_phantoms::check(&book),
+        c05_idempotency::check(&book),
         c06_rules::check(&book),
-        c07_order::check(&book),
+        c07_linearizability::check(&book),
         c08_close::check(&book),
         c09_clock::check(&book),
         c10_streams::check(&book),

@@ -8,6 +8,6 @@
 //!
 //! It knows nothing of the product's code: it judges by what the history says.
 
-mod book;
 pub mod check;
 pub mod history;
+mod index;

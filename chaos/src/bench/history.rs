@@ -7,9 +7,9 @@
 //!
 //! The log is compacted often here, so that the bids of the measured time make a snapshot that leaves out what is cold.
 
-use super::{
-    Pair, SETUP, fresh_with, open,
-    usage::{self, round1},
+use crate::{
+    bench::{Pair, SETUP, fresh_with, open},
+    harness::resource_usage::{self, round1},
 };
 use anyhow::{Result, bail, ensure};
 use client::{Api, Role};
@@ -73,14 +73,17 @@ pub(crate) async fn history(options: &HistoryOptions) -> Result<Value> {
         on_disk(dir.path(), 3 * options.auctions as u64).await?;
     }
     let nodes = cluster.pids();
-    let rss: Vec<f64> = nodes.iter().map(|pid| usage::rss_mib(*pid)).collect::<Result<_>>()?;
+    let rss: Vec<f64> = nodes
+        .iter()
+        .map(|pid| resource_usage::rss_mib(*pid))
+        .collect::<Result<_>>()?;
     for (n, pair) in pairs.iter_mut().enumerate() {
         let seller = seller(&api, &format!("new{n}")).await?;
         (pair.auction, pair.amount) = (format!("new-{n}"), 99);
         open(&seller, &pair.auction, options.seconds).await?;
     }
     let groups: [&[u32]; 1] = [&nodes];
-    let before = usage::Usage::now(&groups)?;
+    let before = resource_usage::Usage::now(&groups)?;
     let accepted = today(pairs, Duration::from_secs(options.seconds)).await?;
     let spent = before.since(&groups)?;
     let snapshot = largest(dir.path(), "snap").max();
@@ -90,7 +93,10 @@ pub(crate) async fn history(options: &HistoryOptions) -> Result<Value> {
     cluster.spawn(1)?;
     cluster.ready(1, &api, FAILED).await?;
     let restart = started.elapsed().as_secs_f64();
-    let again = cluster.pids().first().map_or(Ok(0.0), |pid| usage::rss_mib(*pid))?;
+    let again = cluster
+        .pids()
+        .first()
+        .map_or(Ok(0.0), |pid| resource_usage::rss_mib(*pid))?;
     let panics = cluster.panics();
     ensure!(panics.is_empty(), "a node panicked: {panics:?}");
     drop((cluster, dir));

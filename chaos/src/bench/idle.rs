@@ -8,10 +8,9 @@
 //! Then each shard in turn is woken by a first command, an auction's draft, and asked for a second one at once: the one is
 //! what a user waits for who comes first, the other what everybody else does. Both are durable on a majority.
 
-use super::{
-    daylight::quantile,
-    fresh, ids_in,
-    usage::{self, Usage},
+use crate::{
+    bench::{availability::maintenance::quantile, fresh, ids_in},
+    harness::resource_usage::{self, Usage},
 };
 use anyhow::{Context as _, Result, bail, ensure};
 use client::{
@@ -55,7 +54,10 @@ pub(crate) async fn idle(options: &IdleOptions) -> Result<serde_json::Value> {
     let before = Usage::now(&groups)?;
     let course = course(&groups, options.seconds).await?;
     let spent = before.since(&groups)?;
-    let rss: Vec<f64> = nodes.iter().map(|pid| usage::rss_mib(*pid)).collect::<Result<_>>()?;
+    let rss: Vec<f64> = nodes
+        .iter()
+        .map(|pid| resource_usage::rss_mib(*pid))
+        .collect::<Result<_>>()?;
     let after = look(&api).await?;
     ensure!(
         leaders(&before_idle) == leaders(&after),
@@ -71,7 +73,7 @@ pub(crate) async fn idle(options: &IdleOptions) -> Result<serde_json::Value> {
         "shards": options.shards, "nodes": nodes.len(), "seconds": options.seconds,
         "wake_ms_p50": quantile(&mut first, 0.5), "wake_ms_p99": quantile(&mut first, 0.99), "wake_ms_max": quantile(&mut first, 1.0),
         "awake_ms_p50": quantile(&mut second, 0.5), "awake_ms_p99": quantile(&mut second, 0.99), "woken": first.len(),
-        "settle_s": usage::round1(settle), "others_percent": spent.others_percent(),
+        "settle_s": resource_usage::round1(settle), "others_percent": spent.others_percent(),
     }))
 }
 
@@ -108,7 +110,7 @@ async fn course(nodes: &[&[u32]; 1], seconds: u64) -> Result<Vec<f64>> {
     while left > 0 {
         let stretch = left.min(STRETCH);
         let from = Instant::now();
-        let spent = usage::between(nodes, from, from + Duration::from_secs(stretch)).await?;
+        let spent = resource_usage::between(nodes, from, from + Duration::from_secs(stretch)).await?;
         course.push((spent.groups[0] / spent.seconds * 1e4).round() / 100.0);
         left -= stretch;
     }

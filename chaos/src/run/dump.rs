@@ -1,6 +1,6 @@
 //! The final dump: every replica's log of every auction, asked of that replica's own node and of nobody else.
 
-use super::{Recorder, people::House};
+use super::{Recorder, workload::House};
 use anyhow::{Context as _, Result};
 use client::{Api, wire::Event};
 use judge::history::{Log, Record};

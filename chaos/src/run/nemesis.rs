@@ -2,14 +2,14 @@
 
 use super::{
     Plan, Recorder,
-    people::House,
     plan::{Fault, FaultKind},
-    roll,
+    rolling_upgrade,
     video::Show,
+    workload::House,
 };
-use crate::{
+use crate::harness::{
+    clock,
     cluster::{self, Cluster},
-    mono,
 };
 use anyhow::{Context as _, Result};
 use client::Api;
@@ -68,7 +68,7 @@ async fn one(
 ) -> Result<()> {
     let tell = |ev: &str| {
         let (d, eff) = (serde_json::json!({ "for_ms": fault.for_ms }), "installed".into());
-        let (t, f, tgt) = (mono::now(), fault.f.word().into(), targets.clone());
+        let (t, f, tgt) = (clock::now(), fault.f.word().into(), targets.clone());
         recorder.write(&Record::Nem(Nem {
             t,
             id,
@@ -83,8 +83,10 @@ async fn one(
     tell("start");
     let settle = Duration::from_millis(fault.for_ms);
     match fault.f {
-        FaultKind::Roll => roll::all(cluster, api, settle, plan.upgrade_to).await?,
-        FaultKind::Upgrade => roll::upgrade(plan.upgrade_to.context("upgrade to what?")?, cluster, settle).await?,
+        FaultKind::Roll => rolling_upgrade::all(cluster, api, settle, plan.upgrade_to).await?,
+        FaultKind::Upgrade => {
+            rolling_upgrade::upgrade(plan.upgrade_to.context("upgrade to what?")?, cluster, settle).await?
+        }
         _ => break_and_mend(fault, &targets, cluster, api).await?,
     }
     tell("stop");

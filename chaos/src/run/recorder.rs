@@ -1,6 +1,6 @@
 //! Writes the history while it happens: one line at a time, from any task, each stamped by who writes it.
 
-use crate::mono;
+use crate::harness::clock;
 use judge::history::{Behind, Held, Inv, Record, Ret, Writer};
 use parking_lot::Mutex;
 use std::{
@@ -67,7 +67,7 @@ impl Recorder {
     pub(crate) fn call(&self, p: u64, inv: Inv) -> Called {
         let op = self.ops.fetch_add(1, Ordering::Relaxed) + 1;
         self.write(&Record::Inv(Inv {
-            t: mono::now(),
+            t: clock::now(),
             p,
             op,
             ..inv
@@ -78,7 +78,7 @@ impl Recorder {
     /// Just after the whole answer is understood.
     pub(crate) fn answer(&self, called: Called, ret: Ret) {
         self.write(&Record::Ret(Ret {
-            t: mono::now(),
+            t: clock::now(),
             p: called.p,
             op: called.op,
             ..ret

@@ -13,7 +13,7 @@
 //! events have no form in the history, and nobody bids on it.
 
 use super::{Plan, Recorder, plan};
-use crate::mono;
+use crate::harness::clock;
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use client::{
@@ -99,7 +99,7 @@ pub(crate) async fn start(
     let (sent, origin) = (reel.clone(), whip.places.at.clone());
     let options = PublisherOptions {
         on_picture: Some(OnPicture::new(move |picture: Picture| {
-            sent.sent(picture.number.unwrap_or(0), mono::at(picture.at));
+            sent.sent(picture.number.unwrap_or(0), clock::at(picture.at));
         })),
         ..PublisherOptions::default()
     };
@@ -130,7 +130,7 @@ fn watch(a: &str, nodes: &[String], first: usize, reel: &Arc<Reel>, recorder: &A
         let Some((n, src_t)) = picture.number.and_then(|number| reel.find(number)) else {
             return;
         };
-        let (t, a, node) = (mono::at(picture.at), a.clone(), at.load(Ordering::Relaxed));
+        let (t, a, node) = (clock::at(picture.at), a.clone(), at.load(Ordering::Relaxed));
         recorder.write(&Record::Med(Med {
             t,
             p,

@@ -6,8 +6,8 @@
 
 use super::Outcome;
 use crate::{
-    book::{Book, log_of},
     history::{Log, Place},
+    index::{Book, log_of},
 };
 use sha2::{Digest, Sha256};
 

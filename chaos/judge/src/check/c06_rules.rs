@@ -7,8 +7,8 @@
 
 use super::Outcome;
 use crate::{
-    book::Book,
     history::{Log, Meta},
+    index::Book,
 };
 
 /// An auction as the replay has it.

@@ -19,10 +19,10 @@
 //! whoever sees the close, as an event, in a snapshot or in an answer, before its earliest moment (less 20 ms, as C9
 //! lets a clock gain) has seen it early.
 
-use super::{Outcome, c09_clock, stamps::Stamps};
+use super::{Outcome, c09_clock, timestamps::Stamps};
 use crate::{
-    book::{Auction, Book},
     history::{Log, Nanos, Place},
+    index::{Auction, Book},
 };
 use std::collections::HashMap;
 

@@ -12,9 +12,9 @@
 
 use super::{
     Outcome,
-    stamps::{self, Reading, Stamps},
+    timestamps::{self, Reading, Stamps},
 };
-use crate::{book::Book, history::Nanos};
+use crate::{history::Nanos, index::Book};
 use std::collections::HashSet;
 
 /// A certain gain up to this is no jump.
@@ -40,7 +40,7 @@ pub(super) fn check(book: &Book<'_>) -> Outcome {
     }
     out.figure("certain_rise_ms_max", worst.0);
     out.figure("certain_fall_ms_max", worst.1);
-    stamps::judge(book, &mut out);
+    timestamps::judge(book, &mut out);
     held_share(book, &mut out);
     out
 }

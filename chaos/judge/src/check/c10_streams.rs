@@ -7,8 +7,8 @@
 
 use super::Outcome;
 use crate::{
-    book::Book,
     history::{Evt, Nanos, Place, Sub},
+    index::Book,
 };
 use std::collections::HashMap;
 
@@ -128,7 +128,7 @@ fn take(book: &Book<'_>, viewer: &mut Viewer, evt: &Evt, place: Place, window: u
 }
 
 /// The event is the log's.
-fn same(auction: Option<&crate::book::Auction<'_>>, evt: &Evt, place: Place, out: &mut Outcome) {
+fn same(auction: Option<&crate::index::Auction<'_>>, evt: &Evt, place: Place, out: &mut Outcome) {
     let Some(auction) = auction.filter(|_| evt.seq > 0) else {
         return;
     };

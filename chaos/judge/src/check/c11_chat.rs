@@ -8,8 +8,8 @@
 
 use super::Outcome;
 use crate::{
-    book::Book,
     history::{Evt, Nanos, Place},
+    index::Book,
 };
 use std::collections::{BTreeMap, HashMap};
 

@@ -8,8 +8,8 @@ mod video;
 
 use super::Outcome;
 use crate::{
-    book::Book,
     history::{Nanos, Place},
+    index::Book,
 };
 use std::collections::HashMap;
 

@@ -4,7 +4,7 @@
 //! profile `smoke` are exempt from the *counts*, not from having had a fault, answers and logs at all.
 
 use super::Outcome;
-use crate::book::Book;
+use crate::index::Book;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 pub(super) fn check(book: &Book<'_>) -> Outcome {

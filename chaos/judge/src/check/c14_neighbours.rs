@@ -12,7 +12,7 @@
 //! fault or a hold came near to is not judged, for then everybody waits; nor is what ended unknown, which C12 is for.
 
 use super::{Outcome, c08_close::disturbed};
-use crate::{book::Book, history::Nanos};
+use crate::{history::Nanos, index::Book};
 use std::collections::{HashMap, VecDeque};
 
 /// A storm is so many bids on one auction …

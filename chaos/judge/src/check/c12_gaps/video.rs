@@ -16,8 +16,8 @@
 
 use super::super::{Outcome, ms};
 use crate::{
-    book::{Book, Fault},
     history::{Nanos, Place},
+    index::{Book, Fault},
 };
 use std::collections::{BTreeMap, BTreeSet};
 

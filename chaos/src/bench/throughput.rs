@@ -1,0 +1,8 @@
+//! Benchmarks of bid throughput, from the state machine and the WAL up to a whole cluster.
+
+pub(super) mod auction_count;
+pub(super) mod baselines;
+pub(super) mod bids;
+pub(super) mod hot_auction;
+pub(super) mod state_machine;
+pub(super) mod wal;

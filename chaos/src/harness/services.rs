@@ -1,0 +1,52 @@
+//! Services of others beside a cluster, as `.ci/full DIR` has started them: frozen, killed and started again.
+
+use anyhow::{Context as _, Result, ensure};
+use rustix::process::{Pid, Signal, kill_process};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+};
+
+/// One of them.
+#[derive(Clone)]
+pub(crate) struct Service {
+    pub(crate) name: &'static str,
+    dir: PathBuf,
+}
+
+impl Service {
+    pub(crate) fn new(name: &'static str, dir: &Path) -> Service {
+        Service { name, dir: dir.into() }
+    }
+
+    /// Sends a signal to each of its processes.
+    pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
+        let run = self.dir.join(self.name);
+        let files = fs::read_dir(&run).with_context(|| format!("{}: was it started by .ci/full?", run.display()))?;
+        let mut sent = 0;
+        for file in files {
+            let path = file?.path();
+            if path.extension().is_some_and(|ending| ending == "pid") {
+                let text = fs::read_to_string(&path)?;
+                let pid = text.split(' ').next().and_then(|pid| pid.parse().ok());
+                kill_process(pid.and_then(Pid::from_raw).context("no process id")?, signal)?;
+                sent += 1;
+            }
+        }
+        ensure!(sent > 0, "{} doesn't run", self.name);
+        Ok(())
+    }
+
+    /// Starts it again where it was; it answers then.
+    pub(crate) async fn again(&self) -> Result<()> {
+        let script = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("../.ci/services")
+            .join(self.name);
+        let (mut command, name) = (Command::new(script), self.name);
+        command.arg("start").arg(&self.dir).stdout(Stdio::null());
+        let status = tokio::task::spawn_blocking(move || command.status()).await??;
+        ensure!(status.success(), "{name} didn't come back");
+        Ok(())
+    }
+}
