@@ -51,10 +51,10 @@ bench: build ## a bench: ARGS="core", "bids --clients 64 --seconds 10", "failove
 
 bench-peers: build ## ours beside etcd and a Redis job queue (builds them into out/peers): ARGS="--rounds 3 --seconds 8"
 	chaos/peers/install out/peers log
-	RUSHROOM_BIN=$(TARGET)/release/rushroom $(TARGET)/release/chaos bench peers --peers out/peers $(ARGS)
+	RUSHROOM_BIN=$(TARGET)/release/rushroom $(TARGET)/release/chaos bench baselines --peers out/peers $(ARGS)
 
 bench-sides: build ## bids while Redis, Cassandra, S3 or the sign-in provider hangs or is dead: ARGS="--rounds 3"
-	APART=1 CASSANDRA_DURABLE=0 RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/full out/services $(TARGET)/release/chaos bench sides --services out/services $(ARGS)
+	APART=1 CASSANDRA_DURABLE=0 RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/full out/services $(TARGET)/release/chaos bench dependency-outage --services out/services $(ARGS)
 
 bench-archive: build ## an archive in Cassandra, also while it is away: ARGS="--auctions 100000 --away 60" (of the nodes' own: make bench ARGS=archive)
 	CASSANDRA_JIT=c2 CASSANDRA_HEAP=2G RUSHROOM_BIN=$(TARGET)/release/rushroom WITH=cassandra .ci/full out/services $(TARGET)/release/chaos bench archive --services out/services $(ARGS)

@@ -1,12 +1,12 @@
-//! A forwarder on str0m, as small as one can be that does the same work: one seller, viewers by the hundred, one UDP port.
+//! A minimal SFU on str0m, the baseline for `chaos bench media`: one publisher, many viewers, one UDP port.
 //!
 //! ```text
-//!   HTTP: /whip/x, /whep/x --> an Rtc each --> one thread: what came --> the seller's Rtc --> each viewer's Rtc --> what goes
+//!   HTTP: /whip/x, /whep/x --> one Rtc each --> media thread: socket --> publisher's Rtc --> viewers' Rtcs --> socket
 //! ```
 //!
-//! It has no shards, no layers, no replay for newcomers, no metrics: what str0m costs, and nothing else. All datagrams that are
-//! there are read before viewers are served, so that a picture's packets go to a viewer in one call, as ours do.
-//! Says `ready PORT PID` when it serves.
+//! It has no shards, simulcast, GOP replay or metrics, so it measures only str0m's cost. It drains the socket before
+//! serving viewers, so that a frame's packets go to a viewer in one GSO call, as in Rushroom. It prints `ready PORT
+//! PID` once it is listening.
 
 #![allow(clippy::print_stdout, clippy::print_stderr)]
 
@@ -25,87 +25,88 @@ use str0m::net::{Protocol, Receive};
 use str0m::rtp::{RtpPacket, RtpWrite};
 use str0m::{Candidate, Event, Input, Output, Rtc};
 
-/// The payload type of video in the offers of the bench's seller and viewers.
-const VIDEO: u8 = 96;
-/// A newcomer waits no longer than this to be looked after.
-const LOOK: Duration = Duration::from_millis(10);
-/// Packets of one call, as the kernel allows.
-const RUN: usize = 64;
+/// The video payload type in the benchmark's offers.
+const VIDEO_PAYLOAD_TYPE: u8 = 96;
+/// Longest poll timeout, which bounds how long a new peer waits to be picked up.
+const MAX_POLL: Duration = Duration::from_millis(10);
+/// The kernel's limit on segments per GSO call.
+const MAX_SEGMENTS: usize = 64;
 
-/// The seller, or a viewer.
-struct Party {
+/// The publisher or a viewer.
+struct Peer {
     rtc: Rtc,
-    sells: bool,
-    /// Its sections: audio, video.
+    is_publisher: bool,
+    /// Media ids: audio, video.
     mids: [Option<Mid>; 2],
-    /// The numbers at which its legs began: a stream starts in its first turn for each viewer.
-    began: [Option<u64>; 2],
+    /// The first sequence number forwarded on each track. Outgoing numbers are relative to it, so they start without a
+    /// rollover.
+    first_seq: [Option<u64>; 2],
     due: Instant,
 }
 
-/// Datagrams for one receiver, of one size but for the last.
+/// A GSO batch: datagrams for one receiver, all of equal size except the last.
 #[derive(Default)]
-struct Run {
+struct Batch {
     to: Option<SocketAddr>,
     bytes: Vec<u8>,
     size: usize,
     closed: bool,
 }
 
-struct Exit {
+struct GsoSocket {
     socket: UdpSocket,
     state: UdpSocketState,
 }
 
-impl Exit {
-    fn send(&self, run: &mut Run) {
-        if let Some(destination) = run.to.take() {
+impl GsoSocket {
+    fn send(&self, batch: &mut Batch) {
+        if let Some(destination) = batch.to.take() {
             let transmit = Transmit {
                 destination,
                 ecn: None,
-                contents: &run.bytes,
-                segment_size: Some(run.size),
+                contents: &batch.bytes,
+                segment_size: Some(batch.size),
                 src_ip: None,
             };
-            // A full socket loses them, as a network would: the viewers count.
+            // A full socket buffer drops the batch. The viewers count the loss.
             let _ = self.state.try_send((&self.socket).into(), &transmit);
         }
-        run.bytes.clear();
-        run.closed = false;
+        batch.bytes.clear();
+        batch.closed = false;
     }
 
-    fn add(&self, run: &mut Run, to: SocketAddr, datagram: &[u8]) {
-        let fits = run.to == Some(to)
-            && !run.closed
-            && datagram.len() <= run.size
-            && run.bytes.len() < run.size * self.state.max_gso_segments().min(RUN)
-            && run.bytes.len() + datagram.len() < 65_000;
+    fn add(&self, batch: &mut Batch, to: SocketAddr, datagram: &[u8]) {
+        let fits = batch.to == Some(to)
+            && !batch.closed
+            && datagram.len() <= batch.size
+            && batch.bytes.len() < batch.size * self.state.max_gso_segments().min(MAX_SEGMENTS)
+            && batch.bytes.len() + datagram.len() < 65_000;
         if !fits {
-            self.send(run);
-            (run.to, run.size) = (Some(to), datagram.len());
+            self.send(batch);
+            (batch.to, batch.size) = (Some(to), datagram.len());
         }
-        run.closed = datagram.len() < run.size;
-        run.bytes.extend_from_slice(datagram);
+        batch.closed = datagram.len() < batch.size;
+        batch.bytes.extend_from_slice(datagram);
     }
 }
 
-impl Party {
-    /// Takes out what it has to say: datagrams go, the seller's packets are kept.
-    fn drain(&mut self, exit: &Exit, run: &mut Run, packets: &mut Vec<RtpPacket>) {
+impl Peer {
+    /// Polls the peer's output: batches its datagrams and collects the publisher's RTP packets.
+    fn drain(&mut self, output: &GsoSocket, batch: &mut Batch, packets: &mut Vec<RtpPacket>) {
         while self.rtc.is_alive() {
             match self.rtc.poll_output() {
                 Ok(Output::Timeout(due)) => {
                     self.due = due;
                     return;
                 }
-                Ok(Output::Transmit(out)) => exit.add(run, out.destination, &out.contents),
-                Ok(Output::Event(Event::RtpPacket(packet))) if self.sells => packets.push(packet),
+                Ok(Output::Transmit(out)) => output.add(batch, out.destination, &out.contents),
+                Ok(Output::Event(Event::RtpPacket(packet))) if self.is_publisher => packets.push(packet),
                 Ok(Output::Event(Event::MediaAdded(media))) => {
                     self.mids[usize::from(media.kind == MediaKind::Video)] = Some(media.mid);
                 }
                 Ok(Output::Event(_)) => {}
                 Err(error) => {
-                    eprintln!("a party leaves: {error}");
+                    eprintln!("disconnecting a peer: {error}");
                     self.rtc.disconnect();
                 }
             }
@@ -113,13 +114,13 @@ impl Party {
     }
 
     fn forward(&mut self, now: Instant, packet: &RtpPacket) {
-        let video = usize::from(*packet.header.payload_type == VIDEO);
-        let Some(mid) = self.mids[video].filter(|_| !self.sells && self.rtc.is_connected()) else {
+        let video = usize::from(*packet.header.payload_type == VIDEO_PAYLOAD_TYPE);
+        let Some(mid) = self.mids[video].filter(|_| !self.is_publisher && self.rtc.is_connected()) else {
             return;
         };
-        let began = *self.began[video].get_or_insert(*packet.seq_no);
-        // Older than its first: it never had that.
-        let Some(number) = packet.seq_no.checked_sub(began) else {
+        let first_seq = *self.first_seq[video].get_or_insert(*packet.seq_no);
+        // Drop packets older than the viewer's first.
+        let Some(number) = packet.seq_no.checked_sub(first_seq) else {
             return;
         };
         let mut api = self.rtc.direct_api();
@@ -133,84 +134,91 @@ impl Party {
 }
 
 /// The media thread.
-fn serve(socket: UdpSocket, newcomers: &Receiver<Party>) -> Result<(), Box<dyn Error>> {
-    let ours = socket.local_addr()?;
+fn serve(socket: UdpSocket, new_peers: &Receiver<Peer>) -> Result<(), Box<dyn Error>> {
+    let local_addr = socket.local_addr()?;
     let state = UdpSocketState::new((&socket).into())?;
-    let exit = Exit { socket, state };
-    let (mut parties, mut places) = (Vec::<Party>::new(), HashMap::<SocketAddr, usize>::new());
-    let (mut packets, mut run, mut buffer) = (Vec::new(), Run::default(), vec![0; 2_048]);
+    let output = GsoSocket { socket, state };
+    let (mut peers, mut peer_by_addr) = (Vec::<Peer>::new(), HashMap::<SocketAddr, usize>::new());
+    let (mut packets, mut batch, mut buffer) = (Vec::new(), Batch::default(), vec![0; 2_048]);
     loop {
-        let due = parties.iter().map(|party| party.due).min();
-        let wait = due.map_or(LOOK, |due| due.saturating_duration_since(Instant::now()).min(LOOK));
+        let due = peers.iter().map(|peer| peer.due).min();
+        let wait = due.map_or(MAX_POLL, |due| {
+            due.saturating_duration_since(Instant::now()).min(MAX_POLL)
+        });
         let wait = Timespec::try_from(wait)?;
-        poll(&mut [PollFd::new(&exit.socket, PollFlags::IN)], Some(&wait))?;
-        parties.extend(newcomers.try_iter());
-        while let Ok((length, source)) = exit.socket.recv_from(&mut buffer) {
+        poll(&mut [PollFd::new(&output.socket, PollFlags::IN)], Some(&wait))?;
+        peers.extend(new_peers.try_iter());
+        while let Ok((length, source)) = output.socket.recv_from(&mut buffer) {
             let Ok(contents) = buffer[..length].try_into() else {
                 continue;
             };
             let receive = Receive {
                 proto: Protocol::Udp,
                 source,
-                destination: ours,
+                destination: local_addr,
                 contents,
             };
             let input = Input::Receive(Instant::now(), receive);
-            let known = places.get(&source).copied();
-            let Some(place) = known.or_else(|| parties.iter().position(|party| party.rtc.accepts(&input))) else {
+            let known = peer_by_addr.get(&source).copied();
+            let Some(index) = known.or_else(|| peers.iter().position(|peer| peer.rtc.accepts(&input))) else {
                 continue;
             };
-            places.insert(source, place);
-            let party = &mut parties[place];
-            if party.rtc.is_alive() && party.rtc.handle_input(input).is_err() {
-                party.rtc.disconnect();
+            peer_by_addr.insert(source, index);
+            let peer = &mut peers[index];
+            if peer.rtc.is_alive() && peer.rtc.handle_input(input).is_err() {
+                peer.rtc.disconnect();
             }
-            party.drain(&exit, &mut run, &mut packets);
+            peer.drain(&output, &mut batch, &mut packets);
         }
         let now = Instant::now();
-        for party in &mut parties {
-            packets.iter().for_each(|packet| party.forward(now, packet));
-            let serves = !packets.is_empty() && !party.sells;
-            if party.rtc.is_alive() && (serves || party.due <= now) {
-                party.rtc.handle_input(Input::Timeout(now))?;
-                party.drain(&exit, &mut run, &mut Vec::new());
+        for peer in &mut peers {
+            packets.iter().for_each(|packet| peer.forward(now, packet));
+            let has_media = !packets.is_empty() && !peer.is_publisher;
+            if peer.rtc.is_alive() && (has_media || peer.due <= now) {
+                peer.rtc.handle_input(Input::Timeout(now))?;
+                peer.drain(&output, &mut batch, &mut Vec::new());
             }
         }
         packets.clear();
-        exit.send(&mut run);
+        output.send(&mut batch);
     }
 }
 
-/// Takes an offer; gives the answer.
-fn accept(offer: &str, sells: bool, door: SocketAddr, arrive: &Sender<Party>) -> Result<String, Box<dyn Error>> {
+/// Accepts an SDP offer and returns the answer.
+fn accept(
+    offer: &str,
+    is_publisher: bool,
+    media_addr: SocketAddr,
+    peer_tx: &Sender<Peer>,
+) -> Result<String, Box<dyn Error>> {
     let now = Instant::now();
     let mut rtc = Rtc::builder().set_ice_lite(true).set_rtp_mode(true).build(now);
-    rtc.add_local_candidate(Candidate::host(door, "udp")?);
+    rtc.add_local_candidate(Candidate::host(media_addr, "udp")?);
     let answer = rtc.sdp_api().accept_offer(SdpOffer::from_sdp_string(offer)?)?;
-    let party = Party {
+    let peer = Peer {
         rtc,
-        sells,
+        is_publisher,
         mids: [None; 2],
-        began: [None; 2],
+        first_seq: [None; 2],
         due: now,
     };
-    arrive.send(party)?;
+    peer_tx.send(peer)?;
     Ok(answer.to_sdp_string())
 }
 
-type Door = (SocketAddr, Sender<Party>);
+type AppState = (SocketAddr, Sender<Peer>);
 
-async fn sell(State((door, arrive)): State<Door>, offer: String) -> (StatusCode, String) {
-    told(accept(&offer, true, door, &arrive))
+async fn whip(State((media_addr, peer_tx)): State<AppState>, offer: String) -> (StatusCode, String) {
+    respond(accept(&offer, true, media_addr, &peer_tx))
 }
 
-async fn watch(State((door, arrive)): State<Door>, offer: String) -> (StatusCode, String) {
-    // The bench's viewers wait for the handshake, as they do with us.
+async fn whep(State((media_addr, peer_tx)): State<AppState>, offer: String) -> (StatusCode, String) {
+    // The benchmark's viewers take the passive DTLS role, as they do with Rushroom.
     let offer = offer.replace("a=setup:actpass", "a=setup:passive");
-    told(accept(&offer, false, door, &arrive))
+    respond(accept(&offer, false, media_addr, &peer_tx))
 }
 
-fn told(answer: Result<String, Box<dyn Error>>) -> (StatusCode, String) {
+fn respond(answer: Result<String, Box<dyn Error>>) -> (StatusCode, String) {
     match answer {
         Ok(sdp) => (StatusCode::CREATED, sdp),
         Err(error) => (StatusCode::BAD_REQUEST, error.to_string()),
@@ -220,19 +228,19 @@ fn told(answer: Result<String, Box<dyn Error>>) -> (StatusCode, String) {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
     let socket = UdpSocket::bind("127.0.0.1:0")?;
-    let door = socket.local_addr()?;
-    let (arrive, newcomers) = channel();
+    let media_addr = socket.local_addr()?;
+    let (peer_tx, new_peers) = channel();
     thread::spawn(move || {
-        if let Err(error) = serve(socket, &newcomers) {
+        if let Err(error) = serve(socket, &new_peers) {
             eprintln!("the media thread ended: {error}");
             std::process::exit(1);
         }
     });
-    let doors = Router::new()
-        .route("/whip/{name}", post(sell))
-        .route("/whep/{name}", post(watch))
-        .with_state((door, arrive));
+    let routes = Router::new()
+        .route("/whip/{name}", post(whip))
+        .route("/whep/{name}", post(whep))
+        .with_state((media_addr, peer_tx));
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     println!("ready {} {}", listener.local_addr()?.port(), std::process::id());
-    Ok(axum::serve(listener, doors).await?)
+    Ok(axum::serve(listener, routes).await?)
 }

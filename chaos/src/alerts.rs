@@ -1,16 +1,15 @@
-//! `chaos alerts`: every alert of the repository, fired once for real and seen to resolve.
+//! `chaos alerts`: makes every alert rule fire and resolve against a real cluster and a real Prometheus.
 //!
 //! ```text
-//!   scenes: a node dies, a disk stalls, a roll ...      Prometheus (the repository's rules, time made shorter)
+//!   scenarios: node death, disk stall, upgrade ...      Prometheus (the repository's rules, durations scaled down)
 //!        |  on three real processes                          ^ scrapes          | /api/v1/alerts
-//!        '--> the condition --> wait until it fires --> mend it --> wait until it rests --> one line of the table
+//!        '--> inject the fault --> wait until it fires --> repair --> wait until it resolves --> one row of the report
 //! ```
 //!
-//! An alert that nobody has seen fire is a hope. Conditions are made for real: SIGKILL, SIGSTOP, fdatasync held up in the
-//! kernel (`strace`), a small disk that fills, a flipped byte in a log, a certificate that ends. What can't be had so is
-//! forged, and the table says which.
+//! The faults are real where possible: SIGKILL, SIGSTOP, delayed fdatasync (`strace`), a full disk, a flipped bit in
+//! the WAL, an expiring certificate. The others are faked, and the report marks them as "forged".
 //!
-//! An alert of the rules without a scene fails the run, as does one that doesn't fire or doesn't rest.
+//! The run fails if an alert has no scenario, does not fire or does not resolve.
 
 mod faults;
 mod load;
@@ -29,85 +28,84 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Longest wait for an alert to fire, or to rest.
-const PATIENCE: Duration = Duration::from_secs(90);
-/// Shards of the cluster.
+/// Timeout for an alert to fire or resolve.
+const ALERT_TIMEOUT: Duration = Duration::from_secs(90);
 const SHARDS: u32 = 8;
 
-/// What to try.
+/// Options of `chaos alerts`.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct Options {
-    /// The rules.
+    /// Prometheus rules file.
     #[arg(long, default_value = "docs/ops/alerts.yml")]
     rules: PathBuf,
-    /// Gets the nodes' data and logs, Prometheus' data, and report.json.
+    /// Output directory for report.json and the data and logs of the nodes and Prometheus.
     #[arg(long)]
     out: PathBuf,
-    /// Only these scenes.
+    /// Run only these scenarios.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
-    /// By how much time is made shorter.
+    /// Divide the rules' durations by this factor.
     #[arg(long, default_value_t = 60)]
     shorter: u64,
 }
 
-/// How one alert fared.
+/// The observed firing and resolution of one alert.
 #[derive(Clone, Debug)]
-struct Seen {
-    /// How the condition was made.
+struct AlertResult {
+    /// The fault that triggered it.
     how: &'static str,
-    /// From the condition to the alert, s.
+    /// Time from the fault until it fired.
     fired_s: f64,
-    /// From the mending to its rest, s.
-    rested_s: Option<f64>,
-    /// What somebody would have read.
+    /// Time from the repair until it resolved.
+    resolved_s: Option<f64>,
+    /// Its rendered summary annotation.
     summary: String,
 }
 
-/// Everything that a scene works with.
-struct Stage {
+/// The cluster, Prometheus and results that all scenarios share.
+struct AlertTest {
     cluster: Cluster,
     prometheus: Prometheus,
     api: Api,
     dir: PathBuf,
-    dice: Dice,
-    seen: BTreeMap<String, Seen>,
-    /// When the present condition was made, or mended.
+    rng: Dice,
+    seen: BTreeMap<String, AlertResult>,
+    /// When the current fault was injected or repaired.
     since: Instant,
 }
 
-impl Stage {
-    /// The condition is about to be made, or to be mended.
-    fn now(&mut self) {
+impl AlertTest {
+    /// Restarts the timer. Call it just before injecting or repairing a fault.
+    fn start_timer(&mut self) {
         self.since = Instant::now();
     }
 
-    /// Waits until all of these fire.
-    async fn fires(&mut self, how: &'static str, alerts: &[&str]) -> Result<()> {
+    /// Waits until all of `alerts` have fired. `how` describes the fault for the report.
+    async fn expect_firing(&mut self, how: &'static str, alerts: &[&str]) -> Result<()> {
         let mut left: Vec<&str> = alerts.to_vec();
         while !left.is_empty() {
             for (name, summary) in self.prometheus.firing().await? {
                 if let Some(at) = left.iter().position(|wanted| *wanted == name) {
                     left.swap_remove(at);
                     let fired_s = self.since.elapsed().as_secs_f64();
-                    tracing::info!(alert = name, fired_s, summary, "fires");
-                    let seen = Seen {
+                    tracing::info!(alert = name, fired_s, summary, "alert fired");
+                    let seen = AlertResult {
                         how,
                         fired_s,
-                        rested_s: None,
+                        resolved_s: None,
                         summary,
                     };
                     self.seen.insert(name, seen);
                 }
             }
-            anyhow::ensure!(self.since.elapsed() < PATIENCE, "{how}: {left:?} never fired");
+            anyhow::ensure!(self.since.elapsed() < ALERT_TIMEOUT, "{how}: {left:?} never fired");
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
         Ok(())
     }
 
-    /// Waits until none of these fires.
-    async fn rest(&mut self, alerts: &[&str]) -> Result<()> {
+    /// Waits until none of `alerts` is firing.
+    async fn expect_resolved(&mut self, alerts: &[&str]) -> Result<()> {
         loop {
             let firing: Vec<String> = self
                 .prometheus
@@ -120,16 +118,16 @@ impl Stage {
                 .iter()
                 .filter(|alert| firing.iter().any(|f| f == **alert))
                 .collect();
-            let rested_s = self.since.elapsed().as_secs_f64();
+            let resolved_s = self.since.elapsed().as_secs_f64();
             for alert in alerts.iter().filter(|alert| !still.contains(alert)) {
                 if let Some(seen) = self.seen.get_mut(*alert) {
-                    seen.rested_s.get_or_insert(rested_s);
+                    seen.resolved_s.get_or_insert(resolved_s);
                 }
             }
             if still.is_empty() {
                 return Ok(());
             }
-            anyhow::ensure!(self.since.elapsed() < PATIENCE, "{still:?} never rested");
+            anyhow::ensure!(self.since.elapsed() < ALERT_TIMEOUT, "{still:?} did not resolve");
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
@@ -139,22 +137,22 @@ impl Stage {
     }
 }
 
-/// Plays all scenes and tells how each alert fared.
+/// Runs the scenarios and reports the result for each alert.
 pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
     std::fs::create_dir_all(&options.out)?;
     let dir = options.out.canonicalize()?;
     let names = prometheus::names(&options.rules)?;
     for id in 1..=3 {
-        // A run starts from nothing.
+        // Remove the data of an earlier run.
         let home = dir.join(format!("node{id}"));
         if home.exists() {
             std::fs::remove_dir_all(&home)?;
         }
     }
-    let mut dice = Dice::new(u64::from(std::process::id()));
+    let mut rng = Dice::new(u64::from(std::process::id()));
     let disk = faults::SmallDisk::mount(&dir.join("node3").join("data"))?;
     let binary = cluster::binary()?;
-    let front = cluster::tcp(&mut dice)?;
+    let front = cluster::free_tcp_port(&mut rng)?;
     let mut cluster = Cluster::start(
         &binary,
         &cluster::Options {
@@ -162,73 +160,81 @@ pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
             shards: SHARDS,
             seed: 1,
             tls: false,
-            front: Some((3, front)),
-            more: "\n[log]\nsegment_bytes = 1048576\nlow_water_bytes = 33554432\n\n[raft]\ncold_after_ms = 500\n"
-                .into(),
+            proxy_port: Some((3, front)),
+            extra_config:
+                "\n[log]\nsegment_bytes = 1048576\nlow_water_bytes = 33554432\n\n[raft]\ncold_after_ms = 500\n".into(),
         },
     )?;
     let api = cluster.api(Duration::from_secs(6), 1)?;
-    let gate = faults::Gate::open(front, cluster.grpc(3)?).await?;
+    let proxy = faults::PartitionProxy::open(front, cluster.grpc(3)?).await?;
     cluster.all_ready(&api).await?;
-    let port = cluster::tcp(&mut dice)?;
+    let port = cluster::free_tcp_port(&mut rng)?;
     let prometheus = Prometheus::start(&options.rules, &dir.join("prometheus"), port, options.shorter).await?;
-    let mut stage = Stage {
+    let mut test = AlertTest {
         cluster,
         prometheus,
         api,
         dir: dir.clone(),
-        dice,
+        rng,
         seen: BTreeMap::new(),
         since: Instant::now(),
     };
-    stage.scrape_all()?;
-    stage.now();
-    while !stage.prometheus.knows(3).await? {
-        anyhow::ensure!(stage.since.elapsed() < PATIENCE, "Prometheus doesn't see the nodes");
+    test.scrape_all()?;
+    test.start_timer();
+    while !test.prometheus.has_baseline(3).await? {
+        anyhow::ensure!(
+            test.since.elapsed() < ALERT_TIMEOUT,
+            "Prometheus is not scraping all nodes"
+        );
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    let troubles = scenarios::all(&mut stage, &gate, &disk, &options.only).await?;
-    let panics = stage.cluster.panics();
-    let seen = std::mem::take(&mut stage.seen);
-    drop(stage);
+    let failures = scenarios::run_all(&mut test, &proxy, &disk, &options.only).await?;
+    let panics = test.cluster.panics();
+    let seen = std::mem::take(&mut test.seen);
+    drop(test);
     drop(disk);
-    let report = table(&names, &seen, &troubles, out);
+    let report = report_table(&names, &seen, &failures, out);
     std::fs::write(dir.join("report.json"), serde_json::to_string_pretty(&report)?).context("report.json")?;
     panics
         .iter()
         .for_each(|line| out.push_str(&format!("fail: a node panicked: {line}\n")));
     let all = names
         .iter()
-        .all(|name| seen.get(name).is_some_and(|s| s.rested_s.is_some()));
-    let good = panics.is_empty() && troubles.is_empty() && (all || !options.only.is_empty());
+        .all(|name| seen.get(name).is_some_and(|s| s.resolved_s.is_some()));
+    let good = panics.is_empty() && failures.is_empty() && (all || !options.only.is_empty());
     Ok(if good { Status::Pass } else { Status::Fail })
 }
 
-fn table(names: &[String], seen: &BTreeMap<String, Seen>, troubles: &[String], out: &mut String) -> serde_json::Value {
-    let _ = writeln!(out, "{:<26} {:>8} {:>8}  by", "alert", "fired s", "rested s");
+fn report_table(
+    names: &[String],
+    seen: &BTreeMap<String, AlertResult>,
+    failures: &[String],
+    out: &mut String,
+) -> serde_json::Value {
+    let _ = writeln!(out, "{:<26} {:>8} {:>10}  by", "alert", "fired s", "resolved s");
     let mut rows = Vec::new();
     for name in names {
         let one = seen.get(name);
         let number = |value: Option<f64>| value.map_or("-".into(), |value| format!("{value:.1}"));
-        let (fired, rested) = (one.map(|s| s.fired_s), one.and_then(|s| s.rested_s));
+        let (fired, resolved) = (one.map(|s| s.fired_s), one.and_then(|s| s.resolved_s));
         let how = one.map_or("NOT SEEN", |s| s.how);
-        let _ = writeln!(out, "{name:<26} {:>8} {:>8}  {how}", number(fired), number(rested));
+        let _ = writeln!(out, "{name:<26} {:>8} {:>10}  {how}", number(fired), number(resolved));
         rows.push(serde_json::json!({
-            "alert": name, "fired_s": fired, "rested_s": rested, "how": how, "summary": one.map(|s| s.summary.clone()),
+            "alert": name, "fired_s": fired, "rested_s": resolved, "how": how, "summary": one.map(|s| s.summary.clone()),
         }));
     }
-    for trouble in troubles {
-        let _ = writeln!(out, "fail: {trouble}");
+    for failure in failures {
+        let _ = writeln!(out, "fail: {failure}");
     }
     let fired = seen.len();
-    let rested = seen.values().filter(|s| s.rested_s.is_some()).count();
+    let resolved = seen.values().filter(|s| s.resolved_s.is_some()).count();
     let forged = seen.values().filter(|s| s.how.starts_with("forged")).count();
     let _ = writeln!(
         out,
-        "{} alerts: {fired} fired, {rested} rested, {forged} of them forged",
+        "{} alerts: {fired} fired, {resolved} resolved, {forged} of them forged",
         names.len()
     );
-    serde_json::json!({ "alerts": rows, "troubles": troubles })
+    serde_json::json!({ "alerts": rows, "troubles": failures })
 }
 
 #[cfg(test)]
@@ -236,14 +242,14 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     #[test]
-    fn every_alert_has_a_scene() {
+    fn every_alert_has_a_scenario() {
         let rules = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/ops/alerts.yml");
-        let scenes = include_str!("alerts/scenarios.rs");
+        let source = include_str!("alerts/scenarios.rs");
         let names = super::prometheus::names(&rules).unwrap();
         let missing: Vec<_> = names
             .iter()
-            .filter(|name| !scenes.contains(&format!("\"{name}\"")))
+            .filter(|name| !source.contains(&format!("\"{name}\"")))
             .collect();
-        assert!(missing.is_empty(), "alerts that nobody ever saw fire: {missing:?}");
+        assert!(missing.is_empty(), "alerts without a scenario: {missing:?}");
     }
 }

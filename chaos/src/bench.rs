@@ -1,24 +1,7 @@
-//! `chaos bench`: figures, each from a run that anyone can repeat. Each ends with one line of flat JSON.
+//! `chaos bench`: repeatable benchmarks, each of which prints one line of flat JSON. `chaos bench --help` lists them.
 //!
-//! - `archive`: how soon what happens is archived, how fast it is found, and what becomes of a Cassandra that was away.
-//! - `core`: how many commands one core applies, without disk or network (`auction::Shard`).
-//! - `bids`: durable bids over three real processes and real sockets. Closed loop: each client bids again when its
-//!   verdict came, so the latencies are those at the load that the clients reach, not at one that was set.
-//!   Every bid leads its auction, none is refused: what is counted is work on disk.
-//! - `chat`: from who says a line to a thousand who hear it.
-//! - `drain`, `move`: what operators do in daylight, and what bidders feel of it.
-//! - `failover`: SIGKILL of a node, until the first bid *called after the kill* is accepted in each shard that it led.
-//! - `flat`: what a bid costs among few live auctions, and among many.
-//! - `goods`: how fast a file of an item comes in, and how soon a photo can be seen.
-//! - `history`: what finished auctions cost the shard that has them.
-//! - `idle`: what shards cost that nobody uses.
-//! - `peers`: `bids` beside etcd and a Redis job queue, by turns.
-//! - `reads`: lists, single auctions and their events at a set rate.
-//! - `sides`: whether bids feel it when Redis, Cassandra, the store of pictures or a sign-in provider hangs or dies.
-//! - `storm`: thousands of bidders on one auction, most of them hopeless: are closes in time, do others wait?
-//! - `wal`: the log alone, one for all shards beside one for each; and how long a start over a long one takes.
-//! - `media`: what a viewer of video costs the node, by the hundred; what is lost, how long a packet stays.
-//! - `join`: from a viewer's offer to its first whole picture, at the origin and behind a relay; then what is lost on the way.
+//! The submodules group them by what they measure. This file has the shared setup: a fresh cluster, auctions, and pairs
+//! of bidders.
 
 mod api;
 mod availability;
@@ -30,19 +13,19 @@ mod video;
 pub(crate) use api::archive::{ArchiveOptions, archive};
 pub(crate) use api::chat::{ChatOptions, chat};
 pub(crate) use api::reads::{ReadsOptions, reads};
-pub(crate) use api::uploads::{GoodsOptions, goods, upload};
-pub(crate) use availability::dependency_outage::{SidesOptions, sides};
+pub(crate) use api::uploads::{UploadsOptions, upload, uploads};
+pub(crate) use availability::dependency_outage::{DependencyOutageOptions, dependency_outage};
 pub(crate) use availability::failover::{FailoverOptions, failover};
-pub(crate) use availability::maintenance::{DrainOptions, ShiftOptions, drain, shift};
+pub(crate) use availability::maintenance::{DrainOptions, MoveOptions, drain, replica_move};
 pub(crate) use history::{HistoryOptions, history};
 pub(crate) use idle::{IdleOptions, idle};
-pub(crate) use throughput::auction_count::{FlatOptions, flat};
-pub(crate) use throughput::baselines::{PeersOptions, peers};
+pub(crate) use throughput::auction_count::{AuctionCountOptions, auction_count};
+pub(crate) use throughput::baselines::{BaselinesOptions, baselines};
 pub(crate) use throughput::bids::{BidsOptions, bids};
-pub(crate) use throughput::hot_auction::{StormOptions, load::load as storm_load, storm};
-pub(crate) use throughput::state_machine::core;
+pub(crate) use throughput::hot_auction::{HotAuctionOptions, hot_auction, load::load as hot_auction_load};
+pub(crate) use throughput::state_machine::state_machine;
 pub(crate) use throughput::wal::{WalOptions, wal};
-pub(crate) use video::fanout::{MediaOptions, media};
+pub(crate) use video::fanout::{FanoutOptions, fanout};
 pub(crate) use video::join::{JoinOptions, join};
 
 use crate::harness::cluster::{self, Cluster};
@@ -53,10 +36,10 @@ use client::{
 };
 use std::{path::Path, time::Duration};
 
-/// People that are set up at a time.
-const SETUP: usize = 32;
+/// Clients that are set up concurrently.
+const SETUP_CONCURRENCY: usize = 32;
 
-/// The middle one, or halfway between the two in the middle: either of them would hide half of all values.
+/// The median. For an even count it is the mean of the middle two, so that neither half is ignored.
 fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);
@@ -64,34 +47,37 @@ fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
     Some(upper.midpoint(values[(values.len() - 1) / 2]))
 }
 
-/// A fresh cluster in a folder of its own, ready.
-async fn fresh(shards: u32) -> Result<(tempfile::TempDir, Cluster, Api)> {
-    fresh_in(None, shards).await
+/// Starts a cluster in a temporary directory and waits until it is ready.
+async fn start_cluster(shards: u32) -> Result<(tempfile::TempDir, Cluster, Api)> {
+    start_cluster_in(None, shards).await
 }
 
-/// The same, on the disk that holds `within`. With `CHAOS_TLS` set in the environment nodes talk TLS: what that costs is
-/// measured so.
-async fn fresh_in(within: Option<&Path>, shards: u32) -> Result<(tempfile::TempDir, Cluster, Api)> {
-    fresh_with(within, shards, "").await
+/// Like [`start_cluster`], with the directory under `parent`.
+async fn start_cluster_in(parent: Option<&Path>, shards: u32) -> Result<(tempfile::TempDir, Cluster, Api)> {
+    start_cluster_with(parent, shards, "").await
 }
 
-/// The same, with more in the nodes' settings.
-async fn fresh_with(within: Option<&Path>, shards: u32, more: &str) -> Result<(tempfile::TempDir, Cluster, Api)> {
+/// Like [`start_cluster_in`], with TOML appended to the nodes' configuration. `CHAOS_TLS` in the environment turns on mutual
+/// TLS, and `CHAOS_KEEP` keeps the directory.
+async fn start_cluster_with(
+    parent: Option<&Path>,
+    shards: u32,
+    more: &str,
+) -> Result<(tempfile::TempDir, Cluster, Api)> {
     let binary = cluster::binary()?;
-    let mut dir = within.map_or_else(tempfile::tempdir, tempfile::tempdir_in)?;
+    let mut dir = parent.map_or_else(tempfile::tempdir, tempfile::tempdir_in)?;
     if std::env::var_os("CHAOS_KEEP").is_some() {
-        // The nodes' logs tell what a figure can't.
         dir.disable_cleanup(true);
-        eprintln!("the nodes' folders stay: {}", dir.path().display());
+        eprintln!("keeping the nodes' directories in {}", dir.path().display());
     }
     let options = cluster::Options {
         dir: dir.path().into(),
         shards,
         tls: std::env::var_os("CHAOS_TLS").is_some(),
         seed: 1,
-        front: None,
-        // A load of few people must not meet the pace that a crowd of them has.
-        more: format!("\n[limits]\nbids_per_s = 100000\nframes_per_s = 250000\n{more}"),
+        proxy_port: None,
+        // Raise the per-user rate limits, because a few benchmark clients stand in for many users.
+        extra_config: format!("\n[limits]\nbids_per_s = 100000\nframes_per_s = 250000\n{more}"),
     };
     let mut cluster = Cluster::start(&binary, &options)?;
     let api = cluster.api(Duration::from_secs(6), 1)?;
@@ -99,8 +85,9 @@ async fn fresh_with(within: Option<&Path>, shards: u32, more: &str) -> Result<(t
     Ok((dir, cluster, api))
 }
 
-/// Opens an auction without any rule of time, for `seconds` and a margin; gives its shard. `api` is the seller's.
-async fn open(api: &Api, id: &str, seconds: u64) -> Result<u32> {
+/// Opens an auction without time rules that lasts `seconds` plus a margin, and returns its shard. `api` is the
+/// seller's.
+async fn open_auction(api: &Api, id: &str, seconds: u64) -> Result<u32> {
     let new = NewAuction {
         id: Some(id.into()),
         title: id.into(),
@@ -115,24 +102,24 @@ async fn open(api: &Api, id: &str, seconds: u64) -> Result<u32> {
     Ok(api.start(id).await?.shard)
 }
 
-/// Ids that fall into a shard: computed, not tried.
-fn ids_in(shard: u32, shards: u32) -> impl Iterator<Item = String> {
+/// Auction ids that hash to `shard`.
+fn ids_in_shard(shard: u32, shards: u32) -> impl Iterator<Item = String> {
     let all = (0u64..).map(|n| format!("q-{n}"));
     all.filter(move |id| placement::shard_of(id, shards).0 == shard)
 }
 
-/// Two people with an auction to themselves, who overbid each other by turns: every bid leads, so every bid is durable
-/// work. (People who bid against a crowd are refused most of the time, and too many refusals shut the door on them.)
-struct Pair {
+/// Two bidders who take turns outbidding each other on their own auction. Every bid leads, so every bid is a durable
+/// write. Bidders in a crowd would mostly be rejected, and then rate-limited.
+struct BidderPair {
     sockets: [Socket; 2],
     auction: String,
     amount: u64,
     turn: usize,
-    dice: Dice,
+    rng: Dice,
 }
 
-impl Pair {
-    async fn new(api: &Api, auction: String, n: usize) -> Result<Pair> {
+impl BidderPair {
+    async fn new(api: &Api, auction: String, n: usize) -> Result<BidderPair> {
         let mut sockets = Vec::with_capacity(2);
         for side in 0..2 {
             let token = Some(api.guest(&format!("b{n}-{side}"), Role::Bidder).await?.token);
@@ -147,21 +134,21 @@ impl Pair {
             sockets.push(Socket::open(options).0);
         }
         let sockets = sockets.try_into().map_err(|_| anyhow::anyhow!("two sockets"))?;
-        Ok(Pair {
+        Ok(BidderPair {
             sockets,
             auction,
             amount: 99,
             turn: 0,
-            dice: Dice::new(n as u64),
+            rng: Dice::new(n as u64),
         })
     }
 
-    /// The next bid: its id, and what became of it.
+    /// Places the next bid. Returns its id and its result.
     async fn bid(&mut self) -> (String, Result<Verdict, BidError>) {
         self.amount += 1;
-        let id = self.dice.id("b-");
+        let id = self.rng.id("b-");
         let verdict = self.sockets[self.turn].bid(&self.auction, self.amount, &id).await;
-        // After an unknown outcome it may be this one who leads: the other's bid is right in either case.
+        // Switch sides even after an unknown outcome: the other bidder's higher bid is valid either way.
         self.turn = 1 - self.turn;
         (id, verdict)
     }
@@ -172,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_median_leans_to_neither_side() {
+    fn the_median_of_an_even_count_is_the_midpoint() {
         for (values, expected) in [(vec![], 0.0), (vec![3.0, 1.0], 2.0), (vec![9.0, 1.0, 2.0], 2.0)] {
             let found = median(values.iter().copied()).unwrap_or_default();
             assert_eq!(found, expected, "{values:?}");
@@ -182,7 +169,7 @@ mod tests {
     #[test]
     fn ids_fall_into_their_shard() {
         for shard in 1..=16 {
-            for id in ids_in(shard, 16).take(3) {
+            for id in ids_in_shard(shard, 16).take(3) {
                 assert_eq!(placement::shard_of(&id, 16).0, shard, "{id}");
             }
         }

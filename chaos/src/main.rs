@@ -1,13 +1,13 @@
-//! `chaos`: breaks a real cluster on purpose and checks the promises.
+//! `chaos`: fault injection, history checking and benchmarks against a real cluster.
 //!
 //! ```text
-//!   chaos run PLAN   starts nodes, drives people, kills leaders --> DIR/history.jsonl --> chaos check
-//!   chaos bench …    the same cluster under load, no faults (or only kills) --> one line of JSON
-//!   chaos alerts     every alert of the repository, fired once against a real Prometheus
-//!   chaos prove      the checks themselves, against planted bugs
+//!   chaos run PLAN   runs a workload and a nemesis --> DIR/history.jsonl --> chaos check
+//!   chaos bench …    runs a benchmark --> one line of JSON
+//!   chaos alerts     makes every alert rule fire and resolve in a real Prometheus
+//!   chaos mutation   tests the checkers against injected bugs
 //! ```
 //!
-//! It never links `node`: what it knows of the product it knows through the API, like everyone else.
+//! It does not link `node`, and drives the cluster only through its public interfaces.
 
 mod alerts;
 mod bench;
@@ -19,47 +19,52 @@ use clap::{Parser, Subcommand};
 use judge::{check, history};
 use std::{fmt::Write as _, path::PathBuf, process::ExitCode};
 
-/// The load shares its machine with what it loads: what it doesn't use, the nodes have. They use the same.
+/// The load generator shares the machine with the nodes, so it uses the same fast allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[derive(Parser)]
-#[command(name = "chaos", about = "Breaks a real cluster on purpose and checks the promises.")]
+#[command(
+    name = "chaos",
+    about = "Fault injection, history checking and benchmarks for a Rushroom cluster."
+)]
 struct Args {
     #[command(subcommand)]
-    what: What,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum What {
-    /// Checks C1-C14 on histories of one run; exit 0 pass, 1 fail, 2 unknown.
+enum Command {
+    /// Run checkers C1-C14 on the history of one run. Exit status: 0 pass, 1 fail, 2 unknown.
     Check {
-        /// `rushroom-history/1` files; they are read as one.
+        /// `rushroom-history/1` files, read as one history.
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
-    /// Carries out a plan against a real cluster of three processes, then checks what happened.
+    /// Run a fault plan against a local three-node cluster, and check the recorded history.
     Run {
-        /// A plan, as in chaos/plans.
+        /// A plan file, such as those in chaos/plans.
         plan: PathBuf,
-        /// Gets history.jsonl, report.json, and the nodes' settings, data and logs.
+        /// Output directory for history.jsonl, report.json and the nodes' configuration, data and logs.
         #[arg(long)]
         out: PathBuf,
-        /// Of people and faults; the plan's own, or 1, if absent.
+        /// Seed of the workload and faults. Defaults to the plan's seed, or 1.
         #[arg(long)]
         seed: Option<u64>,
     },
-    /// Fires every alert of docs/ops/alerts.yml once for real, against a real Prometheus, and sees it resolve. Some eight minutes; needs
-    /// prometheus, strace and root (for a small disk): see `make alerts`.
+    /// Make every alert in docs/ops/alerts.yml fire and resolve in a real Prometheus.
+    ///
+    /// Takes about eight minutes. Needs prometheus, strace and root (to mount a small disk). See `make alerts`.
     Alerts(alerts::Options),
-    /// Measures; ends with one line of flat JSON.
+    /// Run a benchmark and print its results as one line of JSON.
     Bench {
         #[command(subcommand)]
-        what: Bench,
+        benchmark: Bench,
     },
-    /// Proves the checks: each planted bug must be caught by the check that it is for.
-    Prove {
-        /// Of the simulated runs.
+    /// Test the checkers: each injected bug must be caught by the expected checker.
+    #[command(alias = "prove")]
+    Mutation {
+        /// Seed of the simulated runs.
         #[arg(long, default_value_t = 3)]
         seed: u64,
     },
@@ -67,61 +72,64 @@ enum What {
 
 #[derive(Subcommand)]
 enum Bench {
-    /// Commands a second of the pure core, on one core.
+    /// Commands per second of the auction state machine, on one core.
     Core {
         /// Commands to apply.
         #[arg(long, default_value_t = 1_000_000)]
         commands: usize,
-        /// Of the mix.
+        /// Seed of the command mix.
         #[arg(long, default_value_t = 1)]
         seed: u64,
     },
-    /// What is over: how soon it is archived, how fast it is found, and what a Cassandra misses that is away.
+    /// Archive lag, search latency and recovery from a Cassandra outage.
     Archive(bench::ArchiveOptions),
-    /// Durable bids a second over three processes and real sockets.
+    /// Durable bids per second on a three-node cluster.
     Bids(bench::BidsOptions),
-    /// Lines of chat in a full room: from who says one to everybody.
+    /// Chat delivery latency in a full room.
     Chat(bench::ChatOptions),
-    /// Video: from POST /whep to the first whole picture, and what viewers lose; at the origin and behind a relay.
+    /// Time from a WHEP offer to the first video frame, and frame loss, at the origin and behind a relay.
     ///
-    /// Starts three nodes in two regions, and a seller on air at the first. Viewers come one after another, by turns at
-    /// the seller's node (origin), at the other node of its region (neighbour) and in the other region (relay), and stay;
-    /// then all watch for the set time. Figures: `join_ms_*` over all viewers, `join_origin_ms_*`, `join_neighbour_ms_*`,
-    /// `join_relay_ms_*`; of the watching: `frames_seen` (whole pictures), `frames_lost` (pictures that were sent and never
-    /// became whole), `packets_lost` (not here, not even when asked for again), each also for `origin_` and `relay_`. WebRTC
-    /// offers local addresses: run it in a network namespace (.ci/netns).
+    /// Starts three nodes in two regions and publishes to the first. Viewers join one at a time, in turn at the origin,
+    /// at the other node of its region (neighbour) and in the other region (relay). Then all watch for the set time.
+    /// Reports `join_ms_*` over all viewers, `join_origin_ms_*`, `join_neighbour_ms_*` and `join_relay_ms_*`;
+    /// `frames_seen`; and `frames_lost` and `packets_lost` (after retransmission), also with the prefixes `origin_` and
+    /// `relay_`. WebRTC offers local addresses, so run it in a network namespace (.ci/netns).
     Join(bench::JoinOptions),
-    /// Video by the hundred: what a viewer costs the node that serves it, and what it loses.
+    /// The SFU's CPU cost per viewer, and packet loss, with hundreds of viewers.
     ///
-    /// A seller on air (VP8 of 1.5 Mbit/s and 30 pictures a second, with Opus), and light viewers in this process who check, shake
-    /// hands, decrypt and count, but decode nothing. Run it in a network namespace (.ci/netns), on a machine that does nothing else.
-    Media(bench::MediaOptions),
-    /// Nodes drained one after the other, then restarted, under bids at a set rate: errors, latencies, each shard's longest
-    /// time without an accepted bid.
+    /// Publishes VP8 at 1.5 Mbit/s and 30 fps, with Opus. The viewers run in this process and do ICE, DTLS and SRTP,
+    /// but no decoding. Run it in a network namespace (.ci/netns) on an otherwise idle machine.
+    Media(bench::FanoutOptions),
+    /// Bid errors, latency and per-shard stalls while each node is drained and then restarted.
     Drain(bench::DrainOptions),
-    /// Leaders' replicas moved to a node that has joined, under bids at a set rate: the same figures.
-    Move(bench::ShiftOptions),
-    /// Time without an accepted bid after the leader is killed.
+    /// Bid errors, latency and per-shard stalls while a node joins and leader replicas are moved.
+    Move(bench::MoveOptions),
+    /// Time until bids are accepted again after a leader is killed.
     Failover(bench::FailoverOptions),
-    /// What a bid costs the nodes among few live auctions, and among many.
-    Flat(bench::FlatOptions),
-    /// How fast a file of an item comes in, and how soon a photo can be seen.
-    Goods(bench::GoodsOptions),
-    /// What finished auctions cost the shard that has them: memory, snapshots, a start, and the bids of today.
+    /// CPU cost per bid with few and with many live auctions.
+    #[command(alias = "flat")]
+    AuctionCount(bench::AuctionCountOptions),
+    /// Upload throughput of item media, and time until a photo is visible.
+    #[command(alias = "goods")]
+    Uploads(bench::UploadsOptions),
+    /// Cost of closed auctions to their shard: memory, snapshots, startup time and bid throughput.
     History(bench::HistoryOptions),
-    /// What shards cost that nobody uses: CPU of three nodes, memory of each.
+    /// CPU and memory cost of idle shards.
     Idle(bench::IdleOptions),
-    /// Ours beside etcd and a Redis job queue: interleaved rounds, medians, ratios. Start it with `make bench-peers`.
-    Peers(bench::PeersOptions),
-    /// Reads of auctions, lists and events at a set rate.
+    /// Bid throughput compared with etcd and BullMQ. Run it with `make bench-peers`.
+    #[command(alias = "peers")]
+    Baselines(bench::BaselinesOptions),
+    /// Latency of auction, list and event reads at a fixed rate.
     Reads(bench::ReadsOptions),
-    /// Bids while Redis, Cassandra, the store of pictures or a sign-in provider hangs, or is dead. Start it with `make bench-sides`.
-    Sides(bench::SidesOptions),
-    /// The log alone: one for all shards of a node beside one for each, by turns; and a start over a long log.
+    /// Bid latency while Redis, Cassandra, S3 or the identity provider is down. Run it with `make bench-sides`.
+    #[command(alias = "sides")]
+    DependencyOutage(bench::DependencyOutageOptions),
+    /// Throughput of one shared WAL compared with one per shard, and recovery time.
     Wal(bench::WalOptions),
-    /// Thousands of bidders on one auction: lateness of closes, and what another auction of its shard feels.
-    Storm(bench::StormOptions),
-    /// One load process of `storm`, which starts it: bidders as its standard input says.
+    /// Close lateness and neighbours' latency with thousands of bidders on one auction.
+    #[command(alias = "storm")]
+    HotAuction(bench::HotAuctionOptions),
+    /// A load process of `hot-auction`, configured through stdin.
     #[command(hide = true)]
     StormLoad,
 }
@@ -133,78 +141,78 @@ fn main() -> ExitCode {
         .with_env_filter(filter())
         .init();
     let mut text = String::new();
-    let status = match Args::parse().what {
-        What::Check { files } => check_files(&files, &mut text),
-        What::Run { plan, out, seed } => wait(run::run(&plan, &out, seed, &mut text)),
-        What::Alerts(options) => wait(alerts::run(&options, &mut text)),
-        What::Bench { what } => bench(&what, &mut text),
-        What::Prove { seed } => mutation::prove(seed, &mut text)
+    let status = match Args::parse().command {
+        Command::Check { files } => check_files(&files, &mut text),
+        Command::Run { plan, out, seed } => block_on(run::run(&plan, &out, seed, &mut text)),
+        Command::Alerts(options) => block_on(alerts::run(&options, &mut text)),
+        Command::Bench { benchmark } => bench(&benchmark, &mut text),
+        Command::Mutation { seed } => mutation::run_all(seed, &mut text)
             .map(mutation::status)
             .map_err(Into::into),
     };
-    say(&text);
+    print_line(&text);
     match status {
         Ok(status) => ExitCode::from(status.code()),
         Err(error) => {
-            say(&format!("chaos: {error:#}"));
+            print_line(&format!("chaos: {error:#}"));
             ExitCode::from(2)
         }
     }
 }
 
-/// What was compiled for tests is some three times as slow: its figures would mislead.
-fn is_to_be_measured() -> anyhow::Result<()> {
+/// Refuses to benchmark a test build, which is about three times slower.
+fn ensure_release_build() -> anyhow::Result<()> {
     let node = match std::env::var_os("RUSHROOM_BIN") {
         Some(node) => std::process::Command::new(&node).arg("--version").output()?.stdout,
-        // Built for the purpose.
+        // The harness will make a release build.
         None => Vec::new(),
     };
     let is_for_tests = cfg!(debug_assertions) || String::from_utf8_lossy(&node).contains("assertions");
     anyhow::ensure!(
         !is_for_tests,
-        "this build has assertions and can't be measured: `make build` first"
+        "cannot benchmark a build with debug assertions; run `make build` first"
     );
     Ok(())
 }
 
-fn bench(what: &Bench, out: &mut String) -> anyhow::Result<check::Status> {
-    is_to_be_measured()?;
-    let figures = match what {
-        Bench::Core { commands, seed } => bench::core(*commands, *seed),
-        Bench::Archive(options) => wait(bench::archive(options)),
-        Bench::Bids(options) => wait(bench::bids(options)),
-        Bench::Chat(options) => wait(bench::chat(options)),
-        Bench::Join(options) => wait(bench::join(options)),
-        Bench::Media(options) => wait(bench::media(options)),
-        Bench::Drain(options) => wait(bench::drain(options)),
-        Bench::Move(options) => wait(bench::shift(options)),
-        Bench::Flat(options) => wait(bench::flat(options)),
-        Bench::Goods(options) => wait(bench::goods(options)),
-        Bench::History(options) => wait(bench::history(options)),
-        Bench::Idle(options) => wait(bench::idle(options)),
-        Bench::Peers(options) => wait(bench::peers(options)),
-        Bench::Reads(options) => wait(bench::reads(options)),
-        Bench::Sides(options) => wait(bench::sides(options)),
-        Bench::Wal(options) => wait(bench::wal(options)),
-        Bench::Storm(options) => wait(bench::storm(options)),
-        Bench::StormLoad => wait(bench::storm_load(say)),
-        Bench::Failover(options) => wait(bench::failover(options)),
+fn bench(benchmark: &Bench, out: &mut String) -> anyhow::Result<check::Status> {
+    ensure_release_build()?;
+    let figures = match benchmark {
+        Bench::Core { commands, seed } => bench::state_machine(*commands, *seed),
+        Bench::Archive(options) => block_on(bench::archive(options)),
+        Bench::Bids(options) => block_on(bench::bids(options)),
+        Bench::Chat(options) => block_on(bench::chat(options)),
+        Bench::Join(options) => block_on(bench::join(options)),
+        Bench::Media(options) => block_on(bench::fanout(options)),
+        Bench::Drain(options) => block_on(bench::drain(options)),
+        Bench::Move(options) => block_on(bench::replica_move(options)),
+        Bench::AuctionCount(options) => block_on(bench::auction_count(options)),
+        Bench::Uploads(options) => block_on(bench::uploads(options)),
+        Bench::History(options) => block_on(bench::history(options)),
+        Bench::Idle(options) => block_on(bench::idle(options)),
+        Bench::Baselines(options) => block_on(bench::baselines(options)),
+        Bench::Reads(options) => block_on(bench::reads(options)),
+        Bench::DependencyOutage(options) => block_on(bench::dependency_outage(options)),
+        Bench::Wal(options) => block_on(bench::wal(options)),
+        Bench::HotAuction(options) => block_on(bench::hot_auction(options)),
+        Bench::StormLoad => block_on(bench::hot_auction_load(print_line)),
+        Bench::Failover(options) => block_on(bench::failover(options)),
     }?;
     write!(out, "{figures}")?;
     let count = |key: &str| figures[key].as_u64().unwrap_or(0);
-    // What may never be, each by its own count.
-    let broken = ["acked_lost", "g5_broken", "never_listed", "listed_twice", "felt"];
-    Ok(if broken.into_iter().map(count).sum::<u64>() == 0 {
+    // Counters of violations. Any of them fails the benchmark.
+    let violations = ["acked_lost", "g5_broken", "never_listed", "listed_twice", "felt"];
+    Ok(if violations.into_iter().map(count).sum::<u64>() == 0 {
         check::Status::Pass
     } else {
         check::Status::Fail
     })
 }
 
-/// Runs to the end on this thread, which is the main one: what it starts as a child dies with it.
-fn wait<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+/// Runs `work` on the main thread, so that child processes are tied to a thread that outlives them.
+fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
     tokio::runtime::Builder::new_multi_thread()
-        // As the nodes have it: a client that waits for its turn here is measured as a node that is slow.
+        // Same setting as the nodes. Scheduling delay in the client would be measured as node latency.
         .global_queue_interval(2)
         .enable_all()
         .build()?
@@ -223,9 +231,9 @@ fn check_files(files: &[PathBuf], out: &mut String) -> anyhow::Result<check::Sta
     Ok(report.status())
 }
 
-/// The one place that speaks on stdout.
+/// The only function that writes to stdout.
 #[allow(clippy::print_stdout)]
-fn say(text: &str) {
+fn print_line(text: &str) {
     let mut line = String::new();
     let _ = write!(line, "{text}");
     println!("{}", line.trim_end());

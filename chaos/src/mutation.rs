@@ -1,55 +1,58 @@
-//! The checkers, proven: a simulated run that is right passes, and each planted bug is caught by the check that it is for.
+//! Mutation tests of the checkers: a correct simulated run must pass, and each injected bug must fail exactly the
+//! expected checkers.
 //!
 //! ```text
-//!   seed, plant --> sim (a small auction house, written from the history's document) --> History --> check
-//!                                                                    expected: exactly the checks of the plant's row
+//!   seed, mutant --> model (a small auction service, written from the history format) --> History --> check
 //! ```
 //!
-//! Why plants and not unit tests per check: a check that fires on a hand-made line proves that it reads the line; a check
-//! that fires on one bug in ten thousand good lines, while the other twelve stay silent, proves that it tells bugs apart.
+//! A hand-written history shows only that a checker reads its records. Finding one bug among ten thousand correct
+//! records, while the other checkers stay silent, shows that it is both sensitive and specific.
 
 mod model;
 mod mutants;
 
-pub(crate) use mutants::{PLANTS, Plant};
+pub(crate) use mutants::{MUTANTS, Mutant};
 
 use judge::{
     check::{Report, Status, check},
     history::History,
 };
 
-/// A simulated run with a bug in it (or none), as checked.
-fn run(seed: u64, plant: Plant) -> (History, Report) {
-    let history = History::of(&model::simulate(seed, plant));
+/// Simulates a run with one mutant and checks its history.
+fn run(seed: u64, mutant: Mutant) -> (History, Report) {
+    let history = History::of(&model::simulate(seed, mutant));
     let report = check(&history);
     (history, report)
 }
 
-/// Proves all checkers on one seed; says row by row what was caught. True: as the table says.
-pub(crate) fn prove(seed: u64, out: &mut dyn std::fmt::Write) -> Result<bool, std::fmt::Error> {
-    let mut proven = true;
-    for row in PLANTS {
-        let (history, report) = run(seed, row.plant);
-        let right = report.failed() == row.caught && report.status() == row.status;
-        let (caught, is) = (report.failed().join(" "), if right { "as it must" } else { "WRONG" });
+/// Runs every mutant with one seed and prints a row for each. Returns whether all results were as expected.
+pub(crate) fn run_all(seed: u64, out: &mut dyn std::fmt::Write) -> Result<bool, std::fmt::Error> {
+    let mut all_expected = true;
+    for row in MUTANTS {
+        let (history, report) = run(seed, row.mutant);
+        let expected = report.failed() == row.caught && report.status() == row.status;
+        let (caught, mark) = (
+            report.failed().join(" "),
+            if expected { "as expected" } else { "WRONG" },
+        );
         writeln!(
             out,
-            "{:<16}{:<54}{:<9}{caught:<8} {is}",
-            format!("{:?}", row.plant),
+            "{:<16}{:<54}{:<9}{caught:<8} {mark}",
+            format!("{:?}", row.mutant),
             row.what,
             report.status().word()
         )?;
-        if !right {
-            proven = false;
+        if !expected {
+            all_expected = false;
             report.print(&history, out)?;
         }
     }
-    Ok(proven)
+    Ok(all_expected)
 }
 
-/// The exit status of a proof.
-pub(crate) fn status(proven: bool) -> Status {
-    if proven { Status::Pass } else { Status::Fail }
+/// The exit status for the result of `run_all`.
+pub(crate) fn status(all_expected: bool) -> Status {
+    if all_expected { Status::Pass } else { Status::Fail }
 }
 
 #[cfg(test)]
@@ -58,42 +61,42 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    fn expect(seed: u64, plant: Plant, status: Status, caught: &[&str]) {
-        let (history, report) = run(seed, plant);
+    fn expect(seed: u64, mutant: Mutant, status: Status, caught: &[&str]) {
+        let (history, report) = run(seed, mutant);
         let mut text = String::new();
         report.print(&history, &mut text).unwrap();
-        let replay = format!("replay: chaos prove --seed {seed}");
+        let replay = format!("replay: chaos mutation --seed {seed}");
         assert_eq!(
             (report.status(), report.failed()),
             (status, caught.to_vec()),
-            "{plant:?}, {replay}\n{text}"
+            "{mutant:?}, {replay}\n{text}"
         );
     }
 
     #[test]
-    fn a_right_run_passes_whatever_the_seed() {
+    fn a_correct_run_passes_with_any_seed() {
         for seed in 1..=3 {
-            expect(seed, Plant::Nothing, Status::Pass, &[]);
+            expect(seed, Mutant::Correct, Status::Pass, &[]);
         }
     }
 
     #[test]
-    fn each_planted_bug_is_caught_by_its_check() {
-        for row in PLANTS {
-            expect(4, row.plant, row.status, row.caught);
+    fn each_mutant_fails_exactly_its_checkers() {
+        for row in MUTANTS {
+            expect(4, row.mutant, row.status, row.caught);
         }
     }
 
     #[test]
-    fn every_check_has_a_bug_that_it_catches() {
-        let caught: BTreeSet<_> = PLANTS.iter().flat_map(|row| row.caught.iter().copied()).collect();
+    fn every_checker_has_a_mutant() {
+        let caught: BTreeSet<_> = MUTANTS.iter().flat_map(|row| row.caught.iter().copied()).collect();
         let all: BTreeSet<_> = (1..=12).chain([14]).map(|n| format!("C{n}")).collect();
         assert_eq!(caught.into_iter().map(String::from).collect::<BTreeSet<_>>(), all);
-        // C13 never fails a run, it makes it unknown.
+        // C13 never fails a run. It makes it unknown.
         assert!(
-            PLANTS
+            MUTANTS
                 .iter()
-                .any(|row| row.plant == Plant::Thin && row.status == Status::Unknown)
+                .any(|row| row.mutant == Mutant::LowCoverage && row.status == Status::Unknown)
         );
     }
 }

@@ -1,15 +1,15 @@
-//! `chaos run`: a plan carried out against a real cluster, written down, and checked.
+//! `chaos run`: executes a plan against a real cluster, records the history and checks it.
 //!
 //! ```text
 //!   plan --> Cluster (3 processes)          Recorder --> DIR/history.jsonl --> check --> DIR/report.json
-//!              ^     ^                          ^      (and ten times a second: what each replica says that it is)
-//!   nemesis ---'     '--- people: bidders, readers, viewers, chatters (each act written before and after)
-//!                    '--- video: a seller by WHIP, viewers by WHEP at every node (each picture written as it comes)
-//!   then: heal, wait for all closes, dump every replica's log through its own node
+//!              ^     ^                          ^      (also samples each replica's role at 10 Hz)
+//!   nemesis ---'     '--- workload: bidders, readers, viewers, chatters
+//!                    '--- video: a WHIP publisher, and WHEP viewers at every node
+//!   finally: heal, wait for all closes, dump every replica's log through its own node
 //! ```
 //!
-//! The main thread owns the cluster and plays the nemesis; people are tasks. Nothing here judges: what looks wrong on the
-//! way is written down, and the checks say what it means.
+//! The main thread owns the cluster and runs the nemesis. Clients are tasks. They only record what happens, and leave
+//! its evaluation to the checkers.
 
 mod dump;
 mod nemesis;
@@ -41,7 +41,7 @@ use std::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// Carries out a plan; gives what the checks came to, and tells it in `out`.
+/// Executes a plan, appends the report to `out` and returns the verdict.
 pub(crate) async fn run(path: &Path, dir: &Path, seed: Option<u64>, out: &mut String) -> Result<Status> {
     let text = std::fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))?;
     let plan: Plan = toml::from_str(&text).with_context(|| format!("in {}", path.display()))?;
@@ -57,8 +57,8 @@ pub(crate) async fn run(path: &Path, dir: &Path, seed: Option<u64>, out: &mut St
             shards: plan.shards,
             tls: plan.tls,
             seed,
-            front: None,
-            more: String::new(),
+            proxy_port: None,
+            extra_config: String::new(),
         },
     )?;
     let api = cluster.api(Duration::from_secs(6), seed)?;
@@ -67,7 +67,7 @@ pub(crate) async fn run(path: &Path, dir: &Path, seed: Option<u64>, out: &mut St
     let file = dir.join("history.jsonl");
     let recorder = Arc::new(Recorder::create(&file)?);
     recorder.write(&Record::Meta(meta(&plan, seed)));
-    let healed = act(&plan, seed, &mut cluster, &recorder, &api).await?;
+    let healed = execute(&plan, seed, &mut cluster, &recorder, &api).await?;
     recorder.write(&Record::End(End {
         t: clock::now(),
         ops: recorder.ops(),
@@ -83,11 +83,11 @@ pub(crate) async fn run(path: &Path, dir: &Path, seed: Option<u64>, out: &mut St
     let _ = writeln!(out, "{failed}");
     let json = serde_json::json!({
         "plan": plan.name, "seed": seed, "started_ms": started_ms, "seconds": began.elapsed().as_secs(),
-        "panics": panics, "bids": failed.bids, "failed_bids": failed.never, "repeated_bids": failed.again, "replay": format!("chaos run {} --out DIR --seed {seed}", path.display()), "check": report.json(),
+        "panics": panics, "bids": failed.bids, "failed_bids": failed.unanswered, "repeated_bids": failed.retried, "replay": format!("chaos run {} --out DIR --seed {seed}", path.display()), "check": report.json(),
     });
     std::fs::write(dir.join("report.json"), serde_json::to_string_pretty(&json)?)?;
-    if plan.has_rolling_restart() && failed.never > 0 {
-        out.push_str("fail: a roll must not cost a bid\n");
+    if plan.has_rolling_restart() && failed.unanswered > 0 {
+        out.push_str("fail: a bid got no verdict during the rolling upgrade\n");
         return Ok(Status::Fail);
     }
     if panics.is_empty() {
@@ -97,8 +97,8 @@ pub(crate) async fn run(path: &Path, dir: &Path, seed: Option<u64>, out: &mut St
     Ok(Status::Fail)
 }
 
-/// People, faults, quiet, dump. True: everything healed.
-async fn act(
+/// Runs the workload and faults, waits for all closes and dumps the logs. Returns whether the cluster recovered.
+async fn execute(
     plan: &Plan,
     seed: u64,
     cluster: &mut Cluster,
@@ -106,34 +106,38 @@ async fn act(
     api: &client::Api,
 ) -> Result<bool> {
     let stop = CancellationToken::new();
-    let show = match &plan.video {
+    let broadcast = match &plan.video {
         Some(video) => Some(video::start(plan, video, seed, cluster.urls(), api, recorder).await?),
         None => None,
     };
-    let house = workload::open(plan, api, recorder, seed).await?;
-    let trial = match plan.upgrade_to {
-        Some(_) => Some(rolling_upgrade::Trial::open(api, seed).await?),
+    let auctions = workload::create_auctions(plan, api, recorder, seed).await?;
+    let rules_probe = match plan.upgrade_to {
+        Some(_) => Some(rolling_upgrade::RulesProbe::open(api, seed).await?),
         None => None,
     };
-    let roles = role_log::start(&cluster.api(role_log::ATTEMPT, seed)?, &house.shards(), recorder);
-    let watchers = viewers::start(plan, &house, cluster.urls(), recorder, seed, &stop);
-    let crowd = workload::start(plan, &house, api, recorder, seed, &stop).await?;
-    nemesis::play(plan, &house, show.as_ref(), cluster, api, recorder).await?;
-    if let Some(show) = show {
-        show.finish().await;
+    let role_samplers = role_log::start(
+        &cluster.api(role_log::SAMPLE_TIMEOUT, seed)?,
+        &auctions.shards(),
+        recorder,
+    );
+    let event_viewers = viewers::start(plan, &auctions, cluster.urls(), recorder, seed, &stop);
+    let clients = workload::start(plan, &auctions, api, recorder, seed, &stop).await?;
+    nemesis::run(plan, &auctions, broadcast.as_ref(), cluster, api, recorder).await?;
+    if let Some(broadcast) = broadcast {
+        broadcast.finish().await;
     }
     stop.cancel();
-    crowd.wait().await;
-    tracing::info!("quiet: waiting for the last close");
-    let healed = house.all_closed(api, Duration::from_secs(plan.close_seconds)).await;
-    drop(roles);
-    let equal = dump::all(&house, api, recorder).await?;
-    watchers.finish().await;
-    if let Some(trial) = trial {
-        trial.finish(api).await?;
-        rolling_upgrade::refuse_old(cluster, api).await?;
+    clients.wait().await;
+    tracing::info!("workload stopped; waiting for the last close");
+    let healed = auctions.all_closed(api, Duration::from_secs(plan.close_seconds)).await;
+    drop(role_samplers);
+    let converged = dump::dump_logs(&auctions, api, recorder).await?;
+    event_viewers.finish().await;
+    if let Some(rules_probe) = rules_probe {
+        rules_probe.finish(api).await?;
+        rolling_upgrade::check_downgrade_refused(cluster, api).await?;
     }
-    Ok(healed && equal)
+    Ok(healed && converged)
 }
 
 fn meta(plan: &Plan, seed: u64) -> Meta {
@@ -160,7 +164,7 @@ fn meta(plan: &Plan, seed: u64) -> Meta {
         republish_max_ms: plan.video.as_ref().map(|video| video.republish_max_ms),
         viewers: Some(plan.people.viewers * plan.people.auctions),
         video_viewers: plan.video.as_ref().map(|video| video.viewers_per_node * 3),
-        // Nodes have no other time to be told.
+        // This is not configurable, so nodes use the default.
         refusals_ms: Some(auction::Limits::default().refusals_ms),
         canary: None,
     }

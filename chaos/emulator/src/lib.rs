@@ -1,15 +1,16 @@
-//! A bad network between real sockets, decided by a seed.
+//! A seeded, netem-style network emulator for UDP: loss, bursts, delay, jitter, reordering, duplication and rate
+//! limits.
 //!
 //! ```text
-//!   peer --UDP--> proxy --(Link: what becomes of it, and when)--> UDP --> peer
+//!   peer --UDP--> Proxy --(Link: drop, or deliver at time t)--> UDP --> peer
 //! ```
 //!
-//! `Link` is one direction, and pure: a datagram's moment and size in, its fate out. It has no clock and no socket, so the
-//! same seed and the same datagrams have the same fate each time. `Proxy` is its shell: sockets, a queue by due time, tokio's
-//! timer (which is good to a millisecond; a link in the proxy is late by that much, never early).
+//! `Link` models one direction. It has no clock and no socket, so the same seed and datagrams always give the same
+//! result. `Proxy` adds the sockets and a delivery queue. It uses tokio's timer, so delivery can be a millisecond late,
+//! but is never early.
 
 mod link;
 mod proxy;
 
-pub use link::{Burst, Counts, Fate, Link, Lost, Rate, Weather};
-pub use proxy::{Heading, Proxy, Seen, Witness};
+pub use link::{Burst, Delivery, Link, LinkProfile, LinkStats, LossCause, Rate};
+pub use proxy::{Direction, PacketTap, Proxy, ProxyStats};

@@ -1,102 +1,102 @@
-//! One direction of a network: what becomes of a datagram, and when it comes out.
+//! One direction of an emulated network: decides whether and when each datagram is delivered.
 //!
 //! ```text
-//!   queue of a bottleneck (rate, tail drop) --> loss --> delay + jitter (in order) --> reordering, duplicates
+//!   bottleneck queue (rate, tail drop) --> loss --> delay + jitter (order kept) --> reordering, duplication
 //! ```
 //!
-//! Every datagram rolls the same dice in the same order, whatever becomes of it: one knob that is turned changes its own
-//! effect and shifts nobody else's rolls.
+//! Every datagram draws the same random numbers in the same order, even if it is dropped. Changing one parameter
+//! therefore does not change the other random decisions.
 
 use std::time::Duration;
 
 const MILLION: u64 = 1_000_000;
 const NANOS: u128 = 1_000_000_000;
 
-/// How the network is. The default is perfect.
+/// The impairments of a link. The default is a perfect link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Weather {
-    /// Datagrams lost on their own, in a million.
+pub struct LinkProfile {
+    /// Probability of independent loss, in parts per million.
     pub loss_ppm: u32,
-    /// Losses that come together, beside those.
+    /// Burst loss, in addition to independent loss.
     pub burst: Option<Burst>,
-    /// How long each is on its way.
+    /// One-way delay.
     pub delay: Duration,
-    /// At most so much longer, evenly; the order is kept.
+    /// Upper bound of an extra, uniformly distributed delay. It does not reorder datagrams.
     pub jitter: Duration,
-    /// Datagrams, in a million, that are held back by `reorder_by`, so that later ones overtake them.
+    /// Probability that a datagram is delayed by `reorder_by`, so that later ones overtake it.
     pub reorder_ppm: u32,
-    /// How long those are held back.
+    /// Extra delay of a reordered datagram.
     pub reorder_by: Duration,
-    /// Datagrams, in a million, that come twice.
+    /// Probability that a datagram is delivered twice.
     pub duplicate_ppm: u32,
-    /// A bottleneck.
+    /// A bandwidth limit.
     pub rate: Option<Rate>,
 }
 
-/// Losses in bursts, after Gilbert and Elliott: a good state that loses nothing, and a bad one.
+/// The Gilbert-Elliott model of burst loss, with no loss in the good state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Burst {
-    /// From good to bad, in a million, at each datagram.
+    /// Probability per datagram of entering the bad state.
     pub enter_ppm: u32,
-    /// From bad to good.
+    /// Probability per datagram of leaving it.
     pub leave_ppm: u32,
-    /// Lost while it is bad.
+    /// Probability of loss in the bad state.
     pub loss_ppm: u32,
 }
 
-/// A bottleneck and the queue before it.
+/// A bottleneck with a tail-drop queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate {
-    /// Bits a second that go through; 0: nothing does.
+    /// Bandwidth. 0 drops everything.
     pub bits_per_s: u64,
-    /// Bytes that may wait; what finds no room is lost.
+    /// Queue capacity.
     pub queue_bytes: u64,
 }
 
 /// Why a datagram was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lost {
-    /// By the queue, which was full.
+pub enum LossCause {
+    /// The bottleneck's queue was full.
     Queue,
-    /// On its own.
-    Alone,
-    /// In a burst.
+    /// Independent loss.
+    Random,
+    /// Burst loss.
     Burst,
 }
 
-/// What becomes of a datagram.
+/// The link's decision for one datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
-    /// It never comes.
-    Lost(Lost),
-    /// It comes out at this moment, on the clock by which it was offered; and a second time, if it was doubled.
-    Comes {
-        /// When.
+pub enum Delivery {
+    /// It is dropped.
+    Lost(LossCause),
+    /// It is delivered.
+    Delivered {
+        /// Delivery time, on the clock passed to [`Link::offer`].
         at: Duration,
-        /// Twice.
+        /// Whether it is delivered twice.
         twice: bool,
     },
 }
 
-/// What a link has done.
+/// Datagram counters of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
-    /// Datagrams that were offered.
+pub struct LinkStats {
+    /// Offered to the link.
     pub offered: u64,
-    /// Those that were lost, for whatever reason.
+    /// Dropped for any reason.
     pub lost: u64,
-    /// Those that came twice.
-    pub doubled: u64,
-    /// Those that were held back.
-    pub held_back: u64,
+    /// Delivered twice.
+    pub duplicated: u64,
+    /// Delayed for reordering.
+    pub reordered: u64,
 }
 
-/// `SplitMix64`: small, and the same on every machine and in every release, which is what a seed is for.
+/// `SplitMix64`, implemented here so that a seed gives the same sequence on every machine and in every release.
 #[derive(Clone, Debug)]
-struct Dice(u64);
+struct SplitMix64(u64);
 
-impl Dice {
-    fn roll(&mut self) -> u64 {
+impl SplitMix64 {
+    fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -104,9 +104,9 @@ impl Dice {
         z ^ (z >> 31)
     }
 
-    /// In `0..n`; 0 if `n` is 0.
+    /// A number in `0..n`, or 0 if `n` is 0.
     fn below(&mut self, n: u64) -> u64 {
-        ((u128::from(self.roll()) * u128::from(n)) >> 64) as u64
+        ((u128::from(self.next_u64()) * u128::from(n)) >> 64) as u64
     }
 
     fn happens(&mut self, ppm: u32) -> bool {
@@ -114,47 +114,47 @@ impl Dice {
     }
 }
 
-/// One direction.
+/// One direction of a network path.
 #[derive(Clone, Debug)]
 pub struct Link {
-    weather: Weather,
-    dice: Dice,
-    bad: bool,
-    /// When the bottleneck has sent all that it took.
-    free: Duration,
-    /// When the newest that keeps the order comes out.
-    newest: Duration,
-    counts: Counts,
+    profile: LinkProfile,
+    rng: SplitMix64,
+    in_bad_state: bool,
+    /// When the bottleneck will have drained its queue.
+    idle_at: Duration,
+    /// Delivery time of the latest in-order datagram.
+    last_delivery: Duration,
+    counts: LinkStats,
 }
 
 impl Link {
-    /// A link whose dice are decided by `seed`.
+    /// Creates a link whose random decisions follow from `seed`.
     #[must_use]
-    pub fn new(weather: Weather, seed: u64) -> Link {
+    pub fn new(profile: LinkProfile, seed: u64) -> Link {
         Link {
-            weather,
-            dice: Dice(seed),
-            bad: false,
-            free: Duration::ZERO,
-            newest: Duration::ZERO,
-            counts: Counts::default(),
+            profile,
+            rng: SplitMix64(seed),
+            in_bad_state: false,
+            idle_at: Duration::ZERO,
+            last_delivery: Duration::ZERO,
+            counts: LinkStats::default(),
         }
     }
 
-    /// What it has done so far.
+    /// The counters so far.
     #[must_use]
-    pub fn counts(&self) -> Counts {
+    pub fn counts(&self) -> LinkStats {
         self.counts
     }
 
-    /// The weather changes, for what is offered from now on.
-    pub fn change(&mut self, weather: Weather) {
-        self.weather = weather;
+    /// Changes the impairments for subsequent datagrams.
+    pub fn change(&mut self, profile: LinkProfile) {
+        self.profile = profile;
     }
 
-    /// A datagram of `bytes` is offered at `now`, which never goes back.
-    pub fn offer(&mut self, now: Duration, bytes: usize) -> Fate {
-        let Weather {
+    /// Decides the delivery of a datagram of size `bytes` sent at `now`. `now` must not decrease between calls.
+    pub fn offer(&mut self, now: Duration, bytes: usize) -> Delivery {
+        let LinkProfile {
             loss_ppm,
             burst,
             delay,
@@ -163,34 +163,34 @@ impl Link {
             reorder_by,
             duplicate_ppm,
             rate,
-        } = self.weather;
-        let alone = self.dice.happens(loss_ppm);
+        } = self.profile;
+        let random_loss = self.rng.happens(loss_ppm);
         let in_burst = self.burst(burst);
-        let wait = Duration::from_nanos(self.dice.below(jitter.as_nanos() as u64 + 1));
-        let held_back = self.dice.happens(reorder_ppm);
-        let twice = self.dice.happens(duplicate_ppm);
+        let wait = Duration::from_nanos(self.rng.below(jitter.as_nanos() as u64 + 1));
+        let reordered = self.rng.happens(reorder_ppm);
+        let twice = self.rng.happens(duplicate_ppm);
         self.counts.offered += 1;
-        // What is lost behind the bottleneck has taken its room there.
+        // Loss happens after the bottleneck, so lost datagrams consume bandwidth too.
         let Some(sent) = self.bottleneck(rate, now, bytes) else {
-            return self.lose(Lost::Queue);
+            return self.lose(LossCause::Queue);
         };
-        if alone {
-            return self.lose(Lost::Alone);
+        if random_loss {
+            return self.lose(LossCause::Random);
         }
         if in_burst {
-            return self.lose(Lost::Burst);
+            return self.lose(LossCause::Burst);
         }
-        let in_order = (sent + delay + wait).max(self.newest);
-        self.newest = in_order;
-        self.counts.doubled += u64::from(twice);
-        self.counts.held_back += u64::from(held_back);
-        let at = if held_back { in_order + reorder_by } else { in_order };
-        Fate::Comes { at, twice }
+        let in_order = (sent + delay + wait).max(self.last_delivery);
+        self.last_delivery = in_order;
+        self.counts.duplicated += u64::from(twice);
+        self.counts.reordered += u64::from(reordered);
+        let at = if reordered { in_order + reorder_by } else { in_order };
+        Delivery::Delivered { at, twice }
     }
 
-    fn lose(&mut self, why: Lost) -> Fate {
+    fn lose(&mut self, why: LossCause) -> Delivery {
         self.counts.lost += 1;
-        Fate::Lost(why)
+        Delivery::Lost(why)
     }
 
     fn burst(&mut self, burst: Option<Burst>) -> bool {
@@ -203,12 +203,12 @@ impl Link {
             leave_ppm: MILLION as u32,
             loss_ppm: 0,
         });
-        let turns = self.dice.happens(if self.bad { leave_ppm } else { enter_ppm });
-        self.bad ^= turns;
-        self.dice.happens(loss_ppm) && self.bad
+        let switches = self.rng.happens(if self.in_bad_state { leave_ppm } else { enter_ppm });
+        self.in_bad_state ^= switches;
+        self.rng.happens(loss_ppm) && self.in_bad_state
     }
 
-    /// When the datagram has left the bottleneck; none: no room.
+    /// When the datagram leaves the bottleneck, or `None` if the queue is full.
     fn bottleneck(&mut self, rate: Option<Rate>, now: Duration, bytes: usize) -> Option<Duration> {
         let Some(Rate {
             bits_per_s,
@@ -220,15 +220,15 @@ impl Link {
         if bits_per_s == 0 {
             return None;
         }
-        let waits = self.free.saturating_sub(now);
-        let queued = (waits.as_nanos() * u128::from(bits_per_s)).div_ceil(8 * NANOS);
-        // An idle bottleneck takes one of any size.
+        let queue_delay = self.idle_at.saturating_sub(now);
+        let queued = (queue_delay.as_nanos() * u128::from(bits_per_s)).div_ceil(8 * NANOS);
+        // An idle bottleneck accepts a datagram of any size.
         if queued > 0 && queued + bytes as u128 > u128::from(queue_bytes) {
             return None;
         }
-        let takes = (bytes as u128 * 8 * NANOS).div_ceil(u128::from(bits_per_s));
-        self.free = self.free.max(now) + Duration::from_nanos(takes as u64);
-        Some(self.free)
+        let transmit_nanos = (bytes as u128 * 8 * NANOS).div_ceil(u128::from(bits_per_s));
+        self.idle_at = self.idle_at.max(now) + Duration::from_nanos(transmit_nanos as u64);
+        Some(self.idle_at)
     }
 }
 
@@ -238,7 +238,7 @@ mod tests {
     use proptest::prelude::*;
 
     const MS: Duration = Duration::from_millis(1);
-    const CLEAR: Weather = Weather {
+    const PERFECT: LinkProfile = LinkProfile {
         loss_ppm: 0,
         burst: None,
         delay: Duration::ZERO,
@@ -249,46 +249,53 @@ mod tests {
         rate: None,
     };
 
-    /// Datagrams of 1,000 bytes at these milliseconds come out at those; `None` is lost.
+    /// Sends 1,000-byte datagrams at the times `at` and compares their delivery times, in ms. `None` is a loss.
     #[track_caller]
-    fn check(weather: Weather, at: &[u64], expect: &[Option<u64>]) {
-        let mut link = Link::new(weather, 1);
+    fn check(profile: LinkProfile, at: &[u64], expect: &[Option<u64>]) {
+        let mut link = Link::new(profile, 1);
         let seen: Vec<Option<u64>> = at
             .iter()
             .map(|ms| match link.offer(MS * *ms as u32, 1_000) {
-                Fate::Comes { at, .. } => Some(at.as_millis() as u64),
-                Fate::Lost(_) => None,
+                Delivery::Delivered { at, .. } => Some(at.as_millis() as u64),
+                Delivery::Lost(_) => None,
             })
             .collect();
-        assert_eq!(seen, expect, "{weather:?}");
+        assert_eq!(seen, expect, "{profile:?}");
         let lost = expect.iter().filter(|e| e.is_none()).count() as u64;
         assert_eq!((link.counts().offered, link.counts().lost), (at.len() as u64, lost));
     }
 
     #[test]
-    fn each_knob_does_what_it_says() {
-        check(CLEAR, &[0, 5, 5, 9], &[Some(0), Some(5), Some(5), Some(9)]);
+    fn each_impairment_has_its_effect() {
+        check(PERFECT, &[0, 5, 5, 9], &[Some(0), Some(5), Some(5), Some(9)]);
         let delay = 40 * MS;
-        check(Weather { delay, ..CLEAR }, &[0, 5], &[Some(40), Some(45)]);
+        check(LinkProfile { delay, ..PERFECT }, &[0, 5], &[Some(40), Some(45)]);
         let loss_ppm = 1_000_000;
-        check(Weather { loss_ppm, ..CLEAR }, &[0, 5], &[None, None]);
-        // 8 Mbit/s: a millisecond for each; three may wait, the one under way is counted until it has gone.
+        check(LinkProfile { loss_ppm, ..PERFECT }, &[0, 5], &[None, None]);
+        // At 8 Mbit/s each takes 1 ms. The queue holds three, including the one being transmitted.
         let rate = Some(Rate {
             bits_per_s: 8_000_000,
             queue_bytes: 3_000,
         });
-        let queue = Weather { rate, ..CLEAR };
+        let queue = LinkProfile { rate, ..PERFECT };
         check(queue, &[0, 0, 0, 0, 1], &[Some(1), Some(2), Some(3), None, Some(4)]);
         check(queue, &[0, 9], &[Some(1), Some(10)]);
-        let shut = Some(Rate {
+        let blocked = Some(Rate {
             bits_per_s: 0,
             queue_bytes: 3_000,
         });
-        check(Weather { rate: shut, ..CLEAR }, &[0, 9], &[None, None]);
-        let held = Weather {
+        check(
+            LinkProfile {
+                rate: blocked,
+                ..PERFECT
+            },
+            &[0, 9],
+            &[None, None],
+        );
+        let held = LinkProfile {
             reorder_ppm: 1_000_000,
             reorder_by: 7 * MS,
-            ..CLEAR
+            ..PERFECT
         };
         check(held, &[0, 5], &[Some(7), Some(12)]);
     }
@@ -299,39 +306,39 @@ mod tests {
             bits_per_s: 8_000_000,
             queue_bytes: 10,
         });
-        check(Weather { rate, ..CLEAR }, &[0, 0, 1], &[Some(1), None, Some(2)]);
+        check(LinkProfile { rate, ..PERFECT }, &[0, 0, 1], &[Some(1), None, Some(2)]);
     }
 
     #[test]
-    fn twice_is_twice() {
-        let weather = Weather {
+    fn a_duplicate_is_delivered_twice() {
+        let profile = LinkProfile {
             duplicate_ppm: 1_000_000,
-            ..CLEAR
+            ..PERFECT
         };
-        let fate = Link::new(weather, 1).offer(MS, 1);
-        assert_eq!(fate, Fate::Comes { at: MS, twice: true });
+        let delivery = Link::new(profile, 1).offer(MS, 1);
+        assert_eq!(delivery, Delivery::Delivered { at: MS, twice: true });
     }
 
     #[test]
-    fn a_burst_loses_neighbours_as_often_as_it_says() {
-        // Bad for 1 of 20 datagrams, 10 at a time, half of them lost: 2.5 %.
+    fn burst_loss_is_correlated_and_has_the_configured_rate() {
+        // The bad state covers 1 in 20 datagrams, in runs of 10, and loses half of them: 2.5% overall.
         let burst = Some(Burst {
             enter_ppm: 5_263,
             leave_ppm: 100_000,
             loss_ppm: 500_000,
         });
-        let mut link = Link::new(Weather { burst, ..CLEAR }, 7);
-        let fates: Vec<bool> = (0..400_000)
-            .map(|n| matches!(link.offer(MS * n, 100), Fate::Lost(Lost::Burst)))
+        let mut link = Link::new(LinkProfile { burst, ..PERFECT }, 7);
+        let dropped: Vec<bool> = (0..400_000)
+            .map(|n| matches!(link.offer(MS * n, 100), Delivery::Lost(LossCause::Burst)))
             .collect();
-        let lost = fates.iter().filter(|lost| **lost).count();
+        let lost = dropped.iter().filter(|lost| **lost).count();
         assert!((9_000..11_000).contains(&lost), "{lost} of 400,000");
-        // Alone, 2.5 % would have a neighbour that is lost in 2.5 % of cases; here it is 45 %.
-        let pairs = fates.windows(2).filter(|pair| pair[0] && pair[1]).count();
+        // A loss follows a loss in 45% of cases, against 2.5% for independent loss.
+        let pairs = dropped.windows(2).filter(|pair| pair[0] && pair[1]).count();
         assert!(pairs * 100 > lost * 35, "{pairs} neighbours of {lost}");
     }
 
-    fn weather() -> impl Strategy<Value = Weather> {
+    fn profile() -> impl Strategy<Value = LinkProfile> {
         let share = 0u32..=200_000;
         let burst =
             (share.clone(), 1u32..=1_000_000, share.clone()).prop_map(|(enter_ppm, leave_ppm, loss_ppm)| Burst {
@@ -353,7 +360,7 @@ mod tests {
             proptest::option::of(rate),
         )
             .prop_map(
-                |(loss_ppm, burst, (delay, jitter, by), reorder_ppm, duplicate_ppm, rate)| Weather {
+                |(loss_ppm, burst, (delay, jitter, by), reorder_ppm, duplicate_ppm, rate)| LinkProfile {
                     loss_ppm,
                     burst,
                     delay: MS * delay as u32,
@@ -366,9 +373,9 @@ mod tests {
             )
     }
 
-    /// Fates of datagrams with these pauses (ms) and sizes.
-    fn fates(weather: Weather, seed: u64, datagrams: &[(u32, usize)]) -> Vec<(Duration, Fate)> {
-        let (mut link, mut now) = (Link::new(weather, seed), Duration::ZERO);
+    /// Send times and deliveries of datagrams given as (gap in ms, size).
+    fn deliveries(profile: LinkProfile, seed: u64, datagrams: &[(u32, usize)]) -> Vec<(Duration, Delivery)> {
+        let (mut link, mut now) = (Link::new(profile, seed), Duration::ZERO);
         let mut offer = |(pause, bytes): &(u32, usize)| {
             now += MS * *pause;
             (now, link.offer(now, *bytes))
@@ -378,41 +385,41 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_same_seed_is_the_same_fate(
-            weather in weather(),
+        fn a_seed_determines_all_deliveries(
+            profile in profile(),
             seed: u64,
             datagrams in proptest::collection::vec((0u32..20, 1usize..1_500), 1..200),
         ) {
-            prop_assert_eq!(fates(weather, seed, &datagrams), fates(weather, seed, &datagrams));
+            prop_assert_eq!(deliveries(profile, seed, &datagrams), deliveries(profile, seed, &datagrams));
         }
 
         #[test]
-        fn nothing_comes_early_and_the_order_is_kept_unless_it_is_asked_for(
-            weather in weather(),
+        fn delivery_is_never_early_and_in_order_without_reordering(
+            profile in profile(),
             seed: u64,
             datagrams in proptest::collection::vec((0u32..20, 1usize..1_500), 1..200),
         ) {
-            let mut newest = Duration::ZERO;
-            for (now, fate) in fates(Weather { reorder_ppm: 0, ..weather }, seed, &datagrams) {
-                let Fate::Comes { at, .. } = fate else { continue };
-                prop_assert!(at >= now + weather.delay && at >= newest);
-                newest = at;
+            let mut last_delivery = Duration::ZERO;
+            for (now, delivery) in deliveries(LinkProfile { reorder_ppm: 0, ..profile }, seed, &datagrams) {
+                let Delivery::Delivered { at, .. } = delivery else { continue };
+                prop_assert!(at >= now + profile.delay && at >= last_delivery);
+                last_delivery = at;
             }
         }
 
         #[test]
-        fn a_knob_that_is_turned_shifts_nobody_elses_rolls(
-            weather in weather(),
+        fn changing_one_impairment_keeps_the_other_decisions(
+            profile in profile(),
             seed: u64,
             datagrams in proptest::collection::vec((0u32..20, 1usize..1_500), 1..200),
         ) {
-            let weather = Weather { rate: None, ..weather };
-            let slower = Weather { delay: weather.delay + MS, duplicate_ppm: 1_000_000, ..weather };
-            let both = fates(weather, seed, &datagrams).into_iter().zip(fates(slower, seed, &datagrams));
+            let profile = LinkProfile { rate: None, ..profile };
+            let slower = LinkProfile { delay: profile.delay + MS, duplicate_ppm: 1_000_000, ..profile };
+            let both = deliveries(profile, seed, &datagrams).into_iter().zip(deliveries(slower, seed, &datagrams));
             for ((_, plain), (_, slow)) in both {
                 match (plain, slow) {
-                    (Fate::Lost(why), Fate::Lost(other)) => prop_assert_eq!(why, other),
-                    (Fate::Comes { at, .. }, Fate::Comes { at: later, twice }) => {
+                    (Delivery::Lost(why), Delivery::Lost(other)) => prop_assert_eq!(why, other),
+                    (Delivery::Delivered { at, .. }, Delivery::Delivered { at: later, twice }) => {
                         prop_assert_eq!((at + MS, true), (later, twice));
                     }
                     _ => prop_assert!(false, "{:?} and {:?}", plain, slow),
@@ -428,13 +435,13 @@ mod tests {
             datagrams in proptest::collection::vec((0u32..5, 1usize..1_500), 1..200),
         ) {
             let rate = Some(Rate { bits_per_s, queue_bytes });
-            let seen = fates(Weather { rate, ..CLEAR }, seed, &datagrams);
+            let seen = deliveries(LinkProfile { rate, ..PERFECT }, seed, &datagrams);
             let (mut bits, mut last) = (0u128, Duration::ZERO);
-            for ((now, fate), (_, bytes)) in seen.iter().zip(&datagrams) {
-                let Fate::Comes { at, .. } = fate else { continue };
+            for ((now, delivery), (_, bytes)) in seen.iter().zip(&datagrams) {
+                let Delivery::Delivered { at, .. } = delivery else { continue };
                 bits += *bytes as u128 * 8;
                 last = *at;
-                // It waits no longer than a full queue and itself.
+                // The delay is at most the time to transmit a full queue, or the datagram itself.
                 let longest = (u128::from(queue_bytes).max(*bytes as u128) * 8 * NANOS).div_ceil(u128::from(bits_per_s));
                 prop_assert!((*at - *now).as_nanos() <= longest + datagrams.len() as u128);
             }

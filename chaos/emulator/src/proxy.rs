@@ -1,9 +1,9 @@
-//! The shell: a UDP port that stands for a peer, and a link for each direction between it and that peer.
+//! A UDP proxy in front of one target, with an emulated link in each direction.
 //!
-//! Whoever sends to the port gets a socket of its own towards the target, so that the target tells its peers apart. All of
-//! them share the two links, as they would share a line.
+//! Each client gets its own upstream socket, so that the target can tell clients apart. All clients share the two
+//! links.
 
-use crate::link::{Counts, Fate, Link, Weather};
+use crate::link::{Delivery, Link, LinkProfile, LinkStats};
 use std::cmp::Reverse;
 use std::collections::hash_map::Entry;
 use std::collections::{BinaryHeap, HashMap};
@@ -15,128 +15,133 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// The largest datagram of UDP.
-const DATAGRAM_MAX: usize = 65_535;
-/// Peers that one proxy takes.
-const PEERS_MAX: usize = 1_024;
-/// Datagrams on their way in one direction; more are lost.
-const UNDER_WAY_MAX: usize = 65_536;
+const MAX_DATAGRAM_BYTES: usize = 65_535;
+const MAX_PEERS: usize = 1_024;
+/// Capacity of the channel to each direction's delivery task. Datagrams that do not fit are dropped.
+const QUEUE_CAPACITY: usize = 65_536;
 
-/// What both links have done.
+/// The counters of both links.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Seen {
-    /// Towards the target.
-    pub there: Counts,
-    /// Away from it.
-    pub back: Counts,
+pub struct ProxyStats {
+    /// From clients to the target.
+    pub forward: LinkStats,
+    /// From the target to clients.
+    pub reverse: LinkStats,
 }
 
-/// Which way a datagram goes.
+/// The direction of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Heading {
-    /// Towards the target.
-    There,
-    /// Away from it.
-    Back,
+pub enum Direction {
+    /// From a client to the target.
+    Forward,
+    /// From the target to a client.
+    Reverse,
 }
 
-/// Shown each datagram as it is offered to its link, whatever becomes of it. It must be quick.
-pub type Witness = Arc<dyn Fn(Heading, &[u8]) + Send + Sync>;
+/// Called for each datagram before its link decides on it. Must not block.
+pub type PacketTap = Arc<dyn Fn(Direction, &[u8]) + Send + Sync>;
 
-struct Parcel {
+struct Datagram {
     at: Instant,
-    by: Arc<UdpSocket>,
-    /// Absent: to where the socket is connected.
+    socket: Arc<UdpSocket>,
+    /// `None` if the socket is connected.
     to: Option<SocketAddr>,
     bytes: Vec<u8>,
 }
 
-/// One direction: its link, and what is on its way.
+/// One direction: a link and its delivery queue.
 #[derive(Clone)]
-struct Way {
+struct Pipe {
     link: Arc<Mutex<Link>>,
     began: Instant,
-    parcels: mpsc::Sender<Parcel>,
-    heading: Heading,
-    witness: Witness,
+    datagrams: mpsc::Sender<Datagram>,
+    direction: Direction,
+    tap: PacketTap,
 }
 
-impl Way {
-    fn new(weather: Weather, seed: u64, stop: &CancellationToken, (heading, witness): (Heading, Witness)) -> Way {
-        let (parcels, under_way) = mpsc::channel(UNDER_WAY_MAX);
-        tokio::spawn(stop.clone().run_until_cancelled_owned(deliver(under_way)));
-        Way {
-            link: Arc::new(Mutex::new(Link::new(weather, seed))),
+impl Pipe {
+    fn new(
+        profile: LinkProfile,
+        seed: u64,
+        stop: &CancellationToken,
+        (direction, tap): (Direction, PacketTap),
+    ) -> Pipe {
+        let (datagrams, incoming) = mpsc::channel(QUEUE_CAPACITY);
+        tokio::spawn(stop.clone().run_until_cancelled_owned(deliver(incoming)));
+        Pipe {
+            link: Arc::new(Mutex::new(Link::new(profile, seed))),
             began: Instant::now(),
-            parcels,
-            heading,
-            witness,
+            datagrams,
+            direction,
+            tap,
         }
     }
 
-    fn counts(&self) -> Counts {
+    fn counts(&self) -> LinkStats {
         self.link.lock().unwrap_or_else(PoisonError::into_inner).counts()
     }
 
-    fn take(&self, by: &Arc<UdpSocket>, to: Option<SocketAddr>, bytes: &[u8]) {
-        (self.witness)(self.heading, bytes);
+    fn submit(&self, socket: &Arc<UdpSocket>, to: Option<SocketAddr>, bytes: &[u8]) {
+        (self.tap)(self.direction, bytes);
         let now = self.began.elapsed();
-        let fate = self
+        let delivery = self
             .link
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .offer(now, bytes.len());
-        let Fate::Comes { at, twice } = fate else { return };
+        let Delivery::Delivered { at, twice } = delivery else {
+            return;
+        };
         for _ in 0..=u8::from(twice) {
-            let parcel = Parcel {
+            let datagram = Datagram {
                 at: self.began + at,
-                by: by.clone(),
+                socket: socket.clone(),
                 to,
                 bytes: bytes.to_vec(),
             };
-            // A full queue is a network that has failed.
-            let _ = self.parcels.try_send(parcel);
+            // A full queue drops the datagram.
+            let _ = self.datagrams.try_send(datagram);
         }
     }
 }
 
-/// Hands out parcels when they are due; of those due at once, the one that came first.
-async fn deliver(mut under_way: mpsc::Receiver<Parcel>) {
+/// Sends datagrams when they are due. Ties go in arrival order.
+async fn deliver(mut incoming: mpsc::Receiver<Datagram>) {
     let mut due: BinaryHeap<Reverse<(Instant, u64)>> = BinaryHeap::new();
-    let mut parcels: HashMap<u64, Parcel> = HashMap::new();
+    let mut datagrams: HashMap<u64, Datagram> = HashMap::new();
     let mut count = 0;
     loop {
         let next = due.peek().map(|Reverse((at, _))| *at);
-        let parcel = tokio::select! {
+        let datagram = tokio::select! {
             biased;
             () = tokio::time::sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => None,
-            parcel = under_way.recv() => match parcel {
-                Some(parcel) => Some(parcel),
+            datagram = incoming.recv() => match datagram {
+                Some(datagram) => Some(datagram),
                 None => return,
             },
         };
-        if let Some(parcel) = parcel {
+        if let Some(datagram) = datagram {
             count += 1;
-            due.push(Reverse((parcel.at, count)));
-            parcels.insert(count, parcel);
+            due.push(Reverse((datagram.at, count)));
+            datagrams.insert(count, datagram);
             continue;
         }
-        if let Some(parcel) = due.pop().and_then(|Reverse((_, number))| parcels.remove(&number)) {
-            // A peer that is gone is no failure of the network.
-            let _ = match parcel.to {
-                Some(to) => parcel.by.send_to(&parcel.bytes, to).await,
-                None => parcel.by.send(&parcel.bytes).await,
+        if let Some(datagram) = due.pop().and_then(|Reverse((_, number))| datagrams.remove(&number)) {
+            // The receiver may have closed its socket.
+            let _ = match datagram.to {
+                Some(to) => datagram.socket.send_to(&datagram.bytes, to).await,
+                None => datagram.socket.send(&datagram.bytes).await,
             };
         }
     }
 }
 
-/// A bad network in front of one UDP address. It ends when it is dropped.
+/// An emulated network in front of one UDP address. Dropping it stops the proxy.
 pub struct Proxy {
-    /// Where to send instead of to the target.
+    /// The address that clients use instead of the target's.
     pub address: SocketAddr,
-    there: Way,
-    back: Way,
+    forward: Pipe,
+    reverse: Pipe,
     _stop: DropGuard,
 }
 
@@ -149,65 +154,71 @@ fn local(like: SocketAddr) -> SocketAddr {
 }
 
 impl Proxy {
-    /// On loopback, towards `target`: the weather there, and back. Both links' dice come from `seed`.
-    pub async fn start(target: SocketAddr, there: Weather, back: Weather, seed: u64) -> io::Result<Proxy> {
-        Proxy::start_seen_by(target, (there, back), seed, Arc::new(|_, _| {})).await
+    /// Starts a proxy for `target` on loopback, with a profile for each direction. `seed` seeds both links.
+    pub async fn start(target: SocketAddr, forward: LinkProfile, reverse: LinkProfile, seed: u64) -> io::Result<Proxy> {
+        Proxy::start_with_tap(target, (forward, reverse), seed, Arc::new(|_, _| {})).await
     }
 
-    /// The same, with a witness.
-    pub async fn start_seen_by(
+    /// Like [`Proxy::start`], with a callback that sees every datagram.
+    pub async fn start_with_tap(
         target: SocketAddr,
-        (there, back): (Weather, Weather),
+        (forward, reverse): (LinkProfile, LinkProfile),
         seed: u64,
-        witness: Witness,
+        tap: PacketTap,
     ) -> io::Result<Proxy> {
         let front = Arc::new(UdpSocket::bind(local(target)).await?);
         let address = front.local_addr()?;
         let stop = CancellationToken::new();
         let proxy = Proxy {
             address,
-            there: Way::new(there, seed, &stop, (Heading::There, witness.clone())),
-            back: Way::new(back, !seed, &stop, (Heading::Back, witness)),
+            forward: Pipe::new(forward, seed, &stop, (Direction::Forward, tap.clone())),
+            reverse: Pipe::new(reverse, !seed, &stop, (Direction::Reverse, tap)),
             _stop: stop.clone().drop_guard(),
         };
-        let (to, fro) = (proxy.there.clone(), proxy.back.clone());
+        let (to, from_target) = (proxy.forward.clone(), proxy.reverse.clone());
         tokio::spawn(
             stop.clone()
-                .run_until_cancelled_owned(carry(front, target, to, fro, stop)),
+                .run_until_cancelled_owned(relay_requests(front, target, to, from_target, stop)),
         );
         Ok(proxy)
     }
 
-    /// What it has done so far.
+    /// The counters so far.
     #[must_use]
-    pub fn seen(&self) -> Seen {
-        Seen {
-            there: self.there.counts(),
-            back: self.back.counts(),
+    pub fn stats(&self) -> ProxyStats {
+        ProxyStats {
+            forward: self.forward.counts(),
+            reverse: self.reverse.counts(),
         }
     }
 
-    /// The weather changes.
-    pub fn change(&self, there: Weather, back: Weather) {
-        for (way, weather) in [(&self.there, there), (&self.back, back)] {
-            way.link.lock().unwrap_or_else(PoisonError::into_inner).change(weather);
+    /// Changes the impairments of both directions.
+    pub fn change(&self, forward: LinkProfile, reverse: LinkProfile) {
+        for (pipe, profile) in [(&self.forward, forward), (&self.reverse, reverse)] {
+            pipe.link.lock().unwrap_or_else(PoisonError::into_inner).change(profile);
         }
     }
 }
 
-async fn carry(front: Arc<UdpSocket>, target: SocketAddr, there: Way, back: Way, stop: CancellationToken) {
+async fn relay_requests(
+    front: Arc<UdpSocket>,
+    target: SocketAddr,
+    forward: Pipe,
+    reverse: Pipe,
+    stop: CancellationToken,
+) {
     let mut peers: HashMap<SocketAddr, Arc<UdpSocket>> = HashMap::new();
-    let mut buffer = vec![0; DATAGRAM_MAX];
+    let mut buffer = vec![0; MAX_DATAGRAM_BYTES];
     loop {
-        // An ICMP answer to a datagram of ours shows up as an error; it is no reason to stop.
+        // ICMP errors for earlier datagrams surface here and are harmless.
         let Ok((length, from)) = front.recv_from(&mut buffer).await else {
             tokio::task::yield_now().await;
             continue;
         };
-        let room = peers.len() < PEERS_MAX;
+        let has_capacity = peers.len() < MAX_PEERS;
         let peer = match peers.entry(from) {
             Entry::Occupied(known) => known.get().clone(),
-            Entry::Vacant(new) if room => {
+            Entry::Vacant(new) if has_capacity => {
                 let Ok(socket) = UdpSocket::bind(local(target)).await else {
                     continue;
                 };
@@ -215,21 +226,21 @@ async fn carry(front: Arc<UdpSocket>, target: SocketAddr, there: Way, back: Way,
                     continue;
                 }
                 let socket = new.insert(Arc::new(socket)).clone();
-                let home = carry_back(socket.clone(), front.clone(), from, back.clone());
-                tokio::spawn(stop.clone().run_until_cancelled_owned(home));
+                let replies = relay_replies(socket.clone(), front.clone(), from, reverse.clone());
+                tokio::spawn(stop.clone().run_until_cancelled_owned(replies));
                 socket
             }
             Entry::Vacant(_) => continue,
         };
-        there.take(&peer, None, &buffer[..length]);
+        forward.submit(&peer, None, &buffer[..length]);
     }
 }
 
-async fn carry_back(socket: Arc<UdpSocket>, front: Arc<UdpSocket>, to: SocketAddr, back: Way) {
-    let mut buffer = vec![0; DATAGRAM_MAX];
+async fn relay_replies(socket: Arc<UdpSocket>, front: Arc<UdpSocket>, to: SocketAddr, reverse: Pipe) {
+    let mut buffer = vec![0; MAX_DATAGRAM_BYTES];
     loop {
         match socket.recv(&mut buffer).await {
-            Ok(length) => back.take(&front, Some(to), &buffer[..length]),
+            Ok(length) => reverse.submit(&front, Some(to), &buffer[..length]),
             Err(_) => tokio::task::yield_now().await,
         }
     }
@@ -246,17 +257,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn both_ways_lead_through_and_take_their_time() {
+    async fn both_directions_deliver_after_their_delay() {
         let (one, other) = (peer().await, peer().await);
-        let slow = |ms| Weather {
+        let slow = |ms| LinkProfile {
             delay: Duration::from_millis(ms),
-            ..Weather::default()
+            ..LinkProfile::default()
         };
         let shown = Arc::new(Mutex::new(Vec::new()));
-        let witness = shown.clone();
+        let tap = shown.clone();
         let target = other.local_addr().unwrap();
-        let witness = move |heading, bytes: &[u8]| witness.lock().unwrap().push((heading, bytes.len()));
-        let proxy = Proxy::start_seen_by(target, (slow(30), slow(20)), 1, Arc::new(witness))
+        let tap = move |direction, bytes: &[u8]| tap.lock().unwrap().push((direction, bytes.len()));
+        let proxy = Proxy::start_with_tap(target, (slow(30), slow(20)), 1, Arc::new(tap))
             .await
             .unwrap();
         let began = Instant::now();
@@ -268,33 +279,36 @@ mod tests {
         let (length, from) = one.recv_from(&mut buffer).await.unwrap();
         assert_eq!((&buffer[..length], from), (&b"back"[..], proxy.address));
         assert!(began.elapsed() >= Duration::from_millis(50), "never early");
-        let seen = proxy.seen();
-        assert_eq!((seen.there.offered, seen.back.offered), (1, 1));
-        assert_eq!(*shown.lock().unwrap(), [(Heading::There, 5), (Heading::Back, 4)]);
+        let seen = proxy.stats();
+        assert_eq!((seen.forward.offered, seen.reverse.offered), (1, 1));
+        assert_eq!(
+            *shown.lock().unwrap(),
+            [(Direction::Forward, 5), (Direction::Reverse, 4)]
+        );
     }
 
     #[tokio::test]
-    async fn what_is_lost_is_what_the_seed_says() {
+    async fn the_proxy_loses_what_a_link_with_its_seed_loses() {
         let (one, other) = (peer().await, peer().await);
-        let weather = Weather {
+        let profile = LinkProfile {
             loss_ppm: 300_000,
             duplicate_ppm: 200_000,
-            ..Weather::default()
+            ..LinkProfile::default()
         };
-        let proxy = Proxy::start(other.local_addr().unwrap(), weather, Weather::default(), 9)
+        let proxy = Proxy::start(other.local_addr().unwrap(), profile, LinkProfile::default(), 9)
             .await
             .unwrap();
-        let mut link = Link::new(weather, 9);
+        let mut link = Link::new(profile, 9);
         let mut expect = Vec::new();
         for number in 0..200u8 {
-            if let Fate::Comes { twice, .. } = link.offer(Duration::ZERO, 1) {
+            if let Delivery::Delivered { twice, .. } = link.offer(Duration::ZERO, 1) {
                 expect.extend(std::iter::repeat_n(number, 1 + usize::from(twice)));
             }
         }
         let mut seen = Vec::new();
         for number in 0..200u8 {
             one.send_to(&[number], proxy.address).await.unwrap();
-            // Its like is awaited before the next is sent: no socket's queue has a say.
+            // Receive each datagram before sending the next, so that no socket buffer can overflow.
             while seen.len() < expect.len() && expect[seen.len()] == number {
                 let mut byte = [0];
                 other.recv(&mut byte).await.unwrap();

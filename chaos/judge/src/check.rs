@@ -1,16 +1,16 @@
-//! The promises as checks over a recorded history: one file per property, all from the same `Book`.
+//! Checks the guarantees against a recorded history. Each property has a file, and all read one `HistoryIndex`.
 //!
 //! ```text
-//!   FILE… --> History --> Book --> c01 … c14 --> Report --> exit 0 pass | 1 fail | 2 unknown
+//!   FILE… --> History --> HistoryIndex --> c01 … c14 --> Report --> exit 0 pass | 1 fail | 2 unknown
 //! ```
 //!
-//! A check says what it found and the lines that show it. *Fail* is a broken promise; *unknown* means that the history
-//! can't tell (no end, no coverage, logs missing): never a pass. Every check is O(n log n) or less, and proven by the
-//! bugs planted in `prove`.
+//! A checker reports each violation with the history lines that show it. *Unknown* means that the history is
+//! inconclusive (no end record, too little coverage, missing logs), and never counts as a pass. Every checker is O(n
+//! log n) or better, and is tested against injected bugs by `chaos mutation`.
 //!
-//! Deliberately absent: the `auction` crate. The rules are replayed from the history's own words, so that a bug in
-//! the product can't hide behind itself. Absent too: a black-box search for a linearization; the version in every answer
-//! is a witness, and a witness is checked in one sweep.
+//! The rules are reimplemented here instead of imported from `auction`, so that a bug in the product cannot mask
+//! itself. There is no search for a linearization: every response carries its version, and that witness is checked in
+//! one pass.
 
 mod c01_well_formed;
 mod c02_replicas;
@@ -28,33 +28,33 @@ mod c13_coverage;
 mod c14_neighbours;
 mod timestamps;
 
-/// The hash chain of the history's document, for whoever writes one.
+/// The history format's hash chain, for code that generates histories.
 pub mod hash {
     pub use super::c02_replicas::{genesis, hash as next};
 }
 
 use crate::{
-    history::{History, Place},
-    index::Book,
+    history::{History, Location},
+    index::HistoryIndex,
 };
 use std::fmt;
 
-/// Findings of one check that are kept; the rest is counted.
-const KEPT_MAX: usize = 50;
+/// Findings stored per checker. Further ones are only counted.
+const MAX_FINDINGS: usize = 50;
 
-/// What a check, or all of them, came to.
+/// The result of a checker or of a whole report, ordered from best to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Status {
-    /// It held wherever it was looked at.
+    /// No violation was found.
     Pass,
-    /// The history can't tell.
+    /// The history is inconclusive.
     Unknown,
-    /// It was broken.
+    /// The property was violated.
     Fail,
 }
 
 impl Status {
-    /// The exit status of a check.
+    /// The process exit status for this result.
     pub fn code(self) -> u8 {
         match self {
             Status::Pass => 0,
@@ -63,7 +63,7 @@ impl Status {
         }
     }
 
-    /// As it is told.
+    /// The word printed in reports.
     pub fn word(self) -> &'static str {
         match self {
             Status::Pass => "pass",
@@ -73,69 +73,69 @@ impl Status {
     }
 }
 
-/// One thing that was found, and the lines that show it.
+/// A violation, or a reason why the history is inconclusive.
 #[derive(Clone, Debug)]
 pub struct Finding {
-    /// Broken, or not to be told.
+    /// `Fail` or `Unknown`.
     pub status: Status,
-    /// In words.
-    pub what: String,
-    /// Where it shows.
-    pub lines: Vec<Place>,
+    /// Human-readable description.
+    pub message: String,
+    /// The history lines that show it.
+    pub lines: Vec<Location>,
 }
 
-/// What one check found.
+/// The result of one checker.
 #[derive(Debug)]
-pub struct Outcome {
-    /// `C1` …
+pub struct CheckResult {
+    /// `C1` to `C14`.
     pub id: &'static str,
-    /// What it is about.
+    /// The property's name in reports.
     pub name: &'static str,
-    /// Things looked at: a check that looked at nothing proves nothing.
+    /// Number of items examined. A pass over zero items proves nothing.
     pub judged: u64,
-    /// The first of them.
+    /// The first findings, at most 50.
     pub findings: Vec<Finding>,
-    /// Findings beyond those kept.
-    pub more: u64,
-    /// What was measured on the way.
+    /// Number of findings beyond those stored.
+    pub omitted: u64,
+    /// Measurements taken while checking, by name.
     pub figures: Vec<(&'static str, f64)>,
 }
 
-impl Outcome {
-    fn new(id: &'static str, name: &'static str) -> Outcome {
-        Outcome {
+impl CheckResult {
+    fn new(id: &'static str, name: &'static str) -> CheckResult {
+        CheckResult {
             id,
             name,
             judged: 0,
             findings: Vec::new(),
-            more: 0,
+            omitted: 0,
             figures: Vec::new(),
         }
     }
 
-    fn find(&mut self, status: Status, what: String, lines: Vec<Place>) {
-        if self.findings.len() < KEPT_MAX {
-            self.findings.push(Finding { status, what, lines });
+    fn add_finding(&mut self, status: Status, message: String, lines: Vec<Location>) {
+        if self.findings.len() < MAX_FINDINGS {
+            self.findings.push(Finding { status, message, lines });
         } else {
-            self.more += 1;
+            self.omitted += 1;
         }
     }
 
-    /// A promise is broken.
-    fn fail(&mut self, what: String, lines: Vec<Place>) {
-        self.find(Status::Fail, what, lines);
+    /// Records a violation.
+    fn fail(&mut self, message: String, lines: Vec<Location>) {
+        self.add_finding(Status::Fail, message, lines);
     }
 
-    /// The history can't tell.
-    fn unknown(&mut self, what: String) {
-        self.find(Status::Unknown, what, Vec::new());
+    /// Records that the history is inconclusive.
+    fn unknown(&mut self, message: String) {
+        self.add_finding(Status::Unknown, message, Vec::new());
     }
 
     fn figure(&mut self, name: &'static str, value: f64) {
         self.figures.push((name, value));
     }
 
-    /// The worst of what was found.
+    /// The worst status among the findings.
     pub fn status(&self) -> Status {
         self.findings
             .iter()
@@ -145,36 +145,36 @@ impl Outcome {
     }
 }
 
-/// Everything that was found.
+/// The results of all checkers.
 #[derive(Debug)]
 pub struct Report {
-    /// One of each check.
-    pub outcomes: Vec<Outcome>,
+    /// One per checker.
+    pub results: Vec<CheckResult>,
 }
 
 impl Report {
-    /// The worst of what was found.
+    /// The worst status among the checkers.
     pub fn status(&self) -> Status {
-        self.outcomes
+        self.results
             .iter()
-            .map(Outcome::status)
+            .map(CheckResult::status)
             .max()
             .unwrap_or(Status::Unknown)
     }
 
-    /// The checks that failed, by id.
+    /// Ids of the checkers that failed.
     pub fn failed(&self) -> Vec<&'static str> {
-        self.outcomes
+        self.results
             .iter()
             .filter(|o| o.status() == Status::Fail)
             .map(|o| o.id)
             .collect()
     }
 
-    /// As one JSON object: for `report.json`.
+    /// The `check` object of `report.json`.
     pub fn json(&self) -> serde_json::Value {
         let checks: serde_json::Map<_, _> = self
-            .outcomes
+            .results
             .iter()
             .map(|o| {
                 let figures: serde_json::Map<_, _> = o
@@ -182,10 +182,10 @@ impl Report {
                     .iter()
                     .map(|(name, value)| ((*name).to_owned(), (*value).into()))
                     .collect();
-                let found: Vec<_> = o.findings.iter().take(5).map(|f| f.what.clone()).collect();
+                let found: Vec<_> = o.findings.iter().take(5).map(|f| f.message.clone()).collect();
                 let value = serde_json::json!({
                     "name": o.name, "status": o.status().word(), "judged": o.judged,
-                    "findings": o.findings.len() as u64 + o.more, "first": found, "figures": figures,
+                    "findings": o.findings.len() as u64 + o.omitted, "first": found, "figures": figures,
                 });
                 (o.id.to_owned(), value)
             })
@@ -193,9 +193,9 @@ impl Report {
         serde_json::json!({ "status": self.status().word(), "checks": checks })
     }
 
-    /// For people: a line per check, and under it what it found with the lines that show it.
+    /// Prints a line per checker, followed by its findings and their history lines. The last line is the verdict.
     pub fn print(&self, history: &History, out: &mut dyn fmt::Write) -> fmt::Result {
-        for o in &self.outcomes {
+        for o in &self.results {
             write!(
                 out,
                 "{:<4}{:<34}{:<8}{:>9} judged",
@@ -209,42 +209,42 @@ impl Report {
             }
             writeln!(out)?;
             for finding in &o.findings {
-                writeln!(out, "    {}: {}", finding.status.word(), finding.what)?;
-                for place in &finding.lines {
-                    writeln!(out, "        {}", history.show(*place))?;
+                writeln!(out, "    {}: {}", finding.status.word(), finding.message)?;
+                for location in &finding.lines {
+                    writeln!(out, "        {}", history.show(*location))?;
                 }
             }
-            if o.more > 0 {
-                writeln!(out, "    … and {} more", o.more)?;
+            if o.omitted > 0 {
+                writeln!(out, "    … and {} more", o.omitted)?;
             }
         }
         writeln!(out, "{}", self.status().word())
     }
 }
 
-/// Runs every check.
+/// Runs every checker.
 pub fn check(history: &History) -> Report {
-    let book = Book::of(history);
-    let outcomes = vec![
-        c01_well_formed::check(history, &book),
-        c02_replicas::check(&book),
-        c03_durability::check(&book),
-        c04_no_phantoms::check(&book),
-        c05_idempotency::check(&book),
-        c06_rules::check(&book),
-        c07_linearizability::check(&book),
-        c08_close::check(&book),
-        c09_clock::check(&book),
-        c10_streams::check(&book),
-        c11_chat::check(&book),
-        c12_gaps::check(&book),
-        c13_coverage::check(&book),
-        c14_neighbours::check(&book),
+    let index = HistoryIndex::of(history);
+    let results = vec![
+        c01_well_formed::check(history, &index),
+        c02_replicas::check(&index),
+        c03_durability::check(&index),
+        c04_no_phantoms::check(&index),
+        c05_idempotency::check(&index),
+        c06_rules::check(&index),
+        c07_linearizability::check(&index),
+        c08_close::check(&index),
+        c09_clock::check(&index),
+        c10_streams::check(&index),
+        c11_chat::check(&index),
+        c12_gaps::check(&index),
+        c13_coverage::check(&index),
+        c14_neighbours::check(&index),
     ];
-    Report { outcomes }
+    Report { results }
 }
 
-/// The time between two moments as ms.
+/// Converts nanoseconds to milliseconds.
 fn ms(nanos: i64) -> f64 {
     nanos as f64 / 1e6
 }

@@ -1,435 +1,442 @@
-//! `rushroom-history/1`: what a run under test writes down, as types; reading many files as one, writing one.
+//! Types, reader and writer for `rushroom-history/1`, the record of a run under test.
 //!
-//! JSON Lines, an object a line; what doesn't apply is absent. Times are ns of the harness's CLOCK_MONOTONIC. The
-//! format is described in `docs/history-format.md`. What is called *ours* was added later, is optional, and means
-//! nothing to a reader that doesn't know it. A record remembers where it stands (file and line), because a violation is
-//! only worth something together with the lines that show it.
-//!
-//! Deliberately absent: meaning. `book` relates records to each other, `check` judges them.
+//! The format is JSON Lines and is specified in `docs/history-format.md`. Field names here are those of the format.
+//! Fields that do not apply are omitted, and readers ignore unknown ones. Each record keeps its file and line number,
+//! so that a violation can be reported with the lines that show it.
 
 use serde::{Deserialize, Serialize};
 use std::{io::Write, path::Path};
 
-/// Nanoseconds of the harness's CLOCK_MONOTONIC.
+/// Nanoseconds on the harness's `CLOCK_MONOTONIC`.
 pub type Nanos = i64;
 
-/// The first line: what ran, by which rule.
+/// The first record: the run's identity, auction terms and limits.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Meta {
-    /// 1.
+    /// Format version; always 1.
     pub format: u32,
-    /// Names the run.
+    /// Unique name of the run.
     pub run: String,
-    /// Of the build that ran.
+    /// Commit of the build under test.
     pub commit: String,
-    /// What kind of run; `smoke` is excused from the counts that C13 asks for.
+    /// Kind of run. `smoke` is exempt from the minimum counts of C13.
     pub profile: String,
-    /// Of people and faults.
+    /// Seed of the workload and the faults.
     pub seed: u64,
-    /// Ids of the nodes at the start.
+    /// Initial node ids.
     pub nodes: Vec<u64>,
-    /// Replicas of a shard.
+    /// Replicas per shard.
     pub replicas: u64,
-    /// Of every auction, minor units.
+    /// Start price of every auction, in minor units.
     pub start_price: u64,
-    /// The one increment, minor units.
+    /// Bid increment, in minor units.
     pub min_inc: u64,
-    /// A cut leaves at least this, if that much was left.
+    /// The rush rule never cuts the remaining time below this.
     pub floor_ms: u64,
-    /// How much of the time left a raise by the whole price cuts, ppm: `cut = min(cap_ppm, k_ppm * raise / max(price, 1))`.
+    /// Slope of the rush rule: `cut = min(cap_ppm, k_ppm * raise / max(price, 1))`.
     pub k_ppm: u64,
-    /// The largest share that one bid cuts, ppm.
+    /// Largest share of the remaining time that one bid cuts.
     pub cap_ppm: u64,
-    /// What a clock may fall by unseen: its longest hold and its grace.
+    /// Time that a shard clock may lose unreported: its maximum lead plus its grace period.
     pub eps_ms: u64,
-    /// `stop`: an outage gives bidders their time back.
+    /// Always `stop`: the shard clock does not count outages.
     pub clock_policy: String,
-    /// Events that are kept for who comes back.
+    /// Number of events kept for resuming viewers.
     pub window: u64,
-    /// Ours: a definite answer must come at least this often while someone waits (C12); absent: only measured.
+    /// Longest allowed gap between definite responses while a client waits (C12). Only measured if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rto_max_ms: Option<u64>,
-    /// Ours: a bid beside a storm on another auction of its shard is answered within this (C14); absent: only measured.
+    /// Latency limit for bids that share a shard with a hot auction (C14). Only measured if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub neighbour_max_ms: Option<u64>,
-    /// Ours: a viewer's picture may stand still this long (C12); absent: only measured.
+    /// Longest allowed video freeze at a viewer (C12). Only measured if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub frozen_max_ms: Option<u64>,
-    /// Ours: a seller whose node died must be taken in by another within this (C12); absent: only measured.
+    /// Time for a seller to publish to another node after its origin dies (C12). Only measured if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub republish_max_ms: Option<u64>,
-    /// Ours: viewers of events that the run had, whether they were let in or not (C10).
+    /// Event viewers that the run started, including any that never connected (C10).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub viewers: Option<u64>,
-    /// Ours: viewers of video that the run had, whether they saw anything or not.
+    /// Video viewers that the run started, including any that received no frame.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub video_viewers: Option<u64>,
-    /// Ours: for how long an id's refusal is remembered, ms of its shard's clock (C5); absent: not judged.
+    /// Shard time for which a rejected command id is remembered (C5). Not checked if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refusals_ms: Option<u64>,
-    /// Ours: what the checks said of a run with a planted bug (`failed`, as it must).
+    /// Result of the same run against a build with an injected bug. Must be `failed`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub canary: Option<String>,
 }
 
-/// An operation begins.
+/// The start of an operation.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Inv {
-    /// Just before the first byte is sent.
+pub struct Invocation {
+    /// Time just before the request is sent.
     pub t: Nanos,
-    /// Who: a client that does one thing after the other.
+    /// Process: a client with at most one operation in flight.
     pub p: u64,
-    /// Names the operation; a second try is another one.
+    /// Operation id. A retry is a new operation.
     pub op: u64,
     /// `bid`, `read`, `create`, `open`, `admin` or `chat`.
     pub f: String,
-    /// The auction.
+    /// Auction id.
     pub a: String,
-    /// A bid's id: the same at each try.
+    /// Idempotency key; the same in every retry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub idem: Option<String>,
-    /// Whose bid.
+    /// The bidder, or the sender of a chat message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bidder: Option<String>,
-    /// Of a bid, minor units.
+    /// Bid amount, in minor units.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub amt: Option<u64>,
-    /// What else it says, if it is no bid.
+    /// Argument of an operation other than a bid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub arg: Option<String>,
-    /// Where it enters.
+    /// The node that the request is sent to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<u64>,
-    /// Ours: the stamp before which its id was surely not sent, as the command itself says.
+    /// Shard time before the command's first transmission, as stated in the command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sent: Option<u64>,
 }
 
-/// An operation ends.
+/// The result of an operation.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Ret {
-    /// Just after the whole answer was read.
+pub struct Completion {
+    /// Time just after the whole response was read.
     pub t: Nanos,
-    /// Whose.
+    /// Process.
     pub p: u64,
-    /// Of which operation.
+    /// Operation id.
     pub op: u64,
-    /// `ok`: committed; `fail`: certainly never applied; `unk`: nobody can say.
+    /// `ok` (committed), `fail` (certainly not applied) or `unk` (unknown).
     pub st: String,
-    /// The version that it made, was judged at, or shows.
+    /// The auction version that the operation created, was evaluated at, or read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seq: Option<u64>,
-    /// The price.
+    /// Current price.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hi: Option<u64>,
-    /// Who leads.
+    /// Leading bidder.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ldr: Option<String>,
     /// The auction's phase.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ph: Option<String>,
-    /// The stamp, ms of the shard's clock.
+    /// Shard time, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ct: Option<u64>,
-    /// The deadline after it, on the same clock.
+    /// Deadline after the operation, in shard time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dl: Option<u64>,
-    /// Hash of that version.
+    /// Hash of version `seq`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub h: Option<String>,
-    /// Who answered.
+    /// The node that responded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<u64>,
-    /// That leader's.
+    /// The leader's Raft term.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub term: Option<u64>,
-    /// The id was judged before.
+    /// Whether the idempotency key had been evaluated before.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub dup: bool,
-    /// Why not.
+    /// Reason for a rejection.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
 }
 
-/// A viewer got an event, a snapshot or a line of chat.
+/// An event, snapshot or chat message that a viewer received.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Evt {
-    /// Just after it was read.
+pub struct ViewerEvent {
+    /// Time just after it was read.
     pub t: Nanos,
-    /// The viewer.
+    /// The viewer's process.
     pub p: u64,
-    /// On which connection.
+    /// Connection id.
     pub sub: u64,
-    /// The auction.
+    /// Auction id.
     pub a: String,
-    /// The version that it made, or that a snapshot shows.
+    /// The version that the event created, or that the snapshot shows.
     pub seq: u64,
     /// `open`, `bid`, `pause`, `resume`, `extend`, `held`, `close`, `snap` or `chat`.
     pub ty: String,
-    /// Hash of that version.
+    /// Hash of version `seq`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub h: String,
-    /// Of a bid; the final price of a close.
+    /// Amount of a bid, or final price of a close.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub amt: Option<u64>,
-    /// Of a bid; the winner of a close.
+    /// Bidder of a bid, or winner of a close.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bidder: Option<String>,
-    /// The stamp, ms of the shard's clock.
+    /// Shard time, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ct: Option<u64>,
-    /// The deadline after it.
+    /// Deadline after the event.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dl: Option<u64>,
-    /// Ours, for `held`: how long.
+    /// Length of a pause, extension or clock stall, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dms: Option<u64>,
-    /// Of chat: its leader's.
+    /// Chat epoch of a message. Each leader starts a new one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub chat_epoch: Option<u64>,
-    /// Of chat: its place in that epoch.
+    /// Sequence number of a message within its chat epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cseq: Option<u64>,
-    /// Of chat: the line's id.
+    /// Id of a chat message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub idem: Option<String>,
 }
 
-/// A viewer's connection to an auction opens or closes.
+/// A viewer's subscription to an auction opens or closes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Sub {
-    /// When.
+pub struct Subscription {
+    /// Time of the change.
     pub t: Nanos,
-    /// The viewer.
+    /// The viewer's process.
     pub p: u64,
-    /// Names the connection.
+    /// Connection id.
     pub sub: u64,
-    /// The auction.
+    /// Auction id.
     pub a: String,
     /// `open` or `close`.
     pub ev: String,
-    /// The last version that the viewer has; 0 at first.
+    /// Version to resume from; 0 on the first connection.
     pub from: u64,
-    /// To which node.
+    /// The node connected to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<u64>,
 }
 
-/// One event of one auction in one replica's final log.
+/// One auction event in a replica's final log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Log {
-    /// Whose.
+    /// The replica's node.
     pub node: u64,
-    /// Of which shard.
+    /// Shard id.
     pub shard: u32,
-    /// The auction.
+    /// Auction id.
     pub a: String,
-    /// 1, 2, 3 …: the same at every replica.
+    /// Version: 1, 2, 3 …, identical on every replica.
     pub seq: u64,
-    /// As in [`Evt`].
+    /// Event type, as in [`ViewerEvent`].
     pub ty: String,
-    /// The command's id, or nothing.
+    /// The command's idempotency key, or empty.
     pub idem: String,
-    /// Of a bid; the winner of a close.
+    /// Bidder of a bid, or winner of a close.
     pub bidder: String,
-    /// Of a bid; the final price of a close.
+    /// Amount of a bid, or final price of a close.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub amt: Option<u64>,
-    /// When it happened, on the shard's clock, ms; never falls within an auction.
+    /// Shard time, in milliseconds. Never decreases within an auction.
     pub ct: u64,
-    /// The deadline after it; of a close, the one that it closes.
+    /// Deadline after the event. For a close, the deadline that expired.
     pub dl: u64,
-    /// Of a pause, an extension or a hold: how long, ms.
+    /// Length of a pause, extension or clock stall, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dms: Option<u64>,
-    /// SHA-256 over the hash before it and the fields that bind it.
+    /// SHA-256 of the previous hash and this event's fields.
     pub h: String,
-    /// Of its log entry.
+    /// Raft term of the log entry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub term: Option<u64>,
-    /// Of its log entry.
+    /// Raft index of the log entry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub index: Option<u64>,
-    /// Of a line of chat: its leader's.
+    /// Chat epoch of a message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub chat_epoch: Option<u64>,
-    /// Of a line of chat: its place in that epoch.
+    /// Sequence number of a message within its chat epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cseq: Option<u64>,
 }
 
-/// A fault starts or stops.
+/// The nemesis starts or stops a fault.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Nem {
-    /// When.
+pub struct FaultEvent {
+    /// Time of the change.
     pub t: Nanos,
-    /// Names the fault.
+    /// Fault id, shared by its start and stop.
     pub id: u64,
     /// `start` or `stop`.
     pub ev: String,
-    /// What it is.
+    /// Fault type.
     pub f: String,
-    /// The nodes that it hits.
+    /// Target nodes.
     pub tgt: Vec<u64>,
-    /// Its particulars.
+    /// Details that depend on the fault type.
     pub d: serde_json::Value,
     /// `installed`, `skipped`, or `indeterminate`.
     pub eff: String,
 }
 
-/// What a replica is, as it says.
+/// A sample of the Raft role that a replica reports.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Role {
-    /// When it was heard.
+    /// Time of the sample.
     pub t: Nanos,
-    /// Who says so.
+    /// The replica's node.
     pub node: u64,
-    /// Of which shard.
+    /// Shard id.
     pub shard: u32,
     /// `leader`, `follower` …
     pub role: String,
-    /// In which term.
+    /// Raft term.
     pub term: u64,
-    /// How far its log is applied.
+    /// Last applied log index.
     pub applied: u64,
 }
 
-/// A viewer decoded a frame.
+/// A viewer received a complete video frame.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Med {
-    /// When it was whole.
+pub struct VideoFrame {
+    /// Time at which the frame was complete.
     pub t: Nanos,
-    /// The viewer.
+    /// The viewer's process.
     pub p: u64,
-    /// The auction.
+    /// Auction id.
     pub a: String,
-    /// The picture's number.
+    /// Frame number.
     pub n: u64,
-    /// When it was sent, on the same clock.
+    /// Time at which the publisher sent the frame.
     pub src_t: Nanos,
-    /// Who served it.
+    /// The node that served it.
     pub node: u64,
 }
 
-/// A leader's clock stood.
+/// A clock stall: real time that a shard clock did not count.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Held {
-    /// When it went on.
+pub struct ClockStall {
+    /// Time at which the clock resumed.
     pub t: Nanos,
-    /// The leader.
+    /// The leader's node.
     pub node: u64,
-    /// Of which shard.
+    /// Shard id.
     pub shard: u32,
-    /// How long, ms.
+    /// Length of the stall, in milliseconds.
     pub dms: u64,
 }
 
-/// Ours: an auction whose lane was behind when an office of its shard was taken, as a replica has it from the log. In that
-/// office's grace its bids are stamped from `ct` on, while the clock reads `base`; nothing else in a history tells.
+/// An auction that still had queued commands when a new leader epoch began, according to one replica's log.
+///
+/// During that epoch's grace period the clock reads `base`, but this auction's bids are timestamped from `ct` on. No
+/// other record reveals this.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Behind {
-    /// When the harness saw it.
+pub struct Backlog {
+    /// Time at which the harness observed it.
     pub t: Nanos,
-    /// Whose log says so.
+    /// The replica's node.
     pub node: u64,
-    /// Of which shard.
+    /// Shard id.
     pub shard: u32,
-    /// The office's.
+    /// Raft term of the leader epoch.
     pub term: u64,
-    /// Which office of that term.
+    /// Number of the leader epoch within the term.
     pub turn: u32,
-    /// Where the office's clock stood until the end of its grace.
+    /// Shard time at which the clock stayed until the grace period ended.
     pub base: u64,
-    /// The auction.
+    /// Auction id.
     pub a: String,
-    /// The auction's watermark, below `base`.
+    /// The auction's watermark, which is below `base`.
     pub ct: u64,
-    /// The auction's version when the office was taken.
+    /// The auction's version when the epoch began.
     pub seq: u64,
 }
 
-/// The last line.
+/// The last record.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct End {
-    /// When.
+    /// Time at which the run ended.
     pub t: Nanos,
-    /// Operations that there were.
+    /// Total number of operations.
     pub ops: u64,
-    /// No fault was left.
+    /// Whether the cluster recovered from all faults.
     pub healed: bool,
 }
 
-/// One line.
+/// One line of a history. The field `k` holds the record type.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "k", rename_all = "lowercase")]
 pub enum Record {
     /// See [`Meta`].
     Meta(Meta),
-    /// See [`Inv`].
-    Inv(Inv),
-    /// See [`Ret`].
-    Ret(Ret),
-    /// See [`Evt`].
-    Evt(Evt),
-    /// See [`Sub`].
-    Sub(Sub),
+    /// See [`Invocation`].
+    #[serde(rename = "inv")]
+    Invocation(Invocation),
+    /// See [`Completion`].
+    #[serde(rename = "ret")]
+    Completion(Completion),
+    /// See [`ViewerEvent`].
+    #[serde(rename = "evt")]
+    ViewerEvent(ViewerEvent),
+    /// See [`Subscription`].
+    #[serde(rename = "sub")]
+    Subscription(Subscription),
     /// See [`Log`].
     Log(Log),
-    /// See [`Nem`].
-    Nem(Nem),
+    /// See [`FaultEvent`].
+    #[serde(rename = "nem")]
+    FaultEvent(FaultEvent),
     /// See [`Role`].
     Role(Role),
-    /// See [`Med`].
-    Med(Med),
-    /// See [`Held`].
-    Held(Held),
-    /// See [`Behind`].
-    Behind(Behind),
+    /// See [`VideoFrame`].
+    #[serde(rename = "med")]
+    VideoFrame(VideoFrame),
+    /// See [`ClockStall`].
+    #[serde(rename = "held")]
+    ClockStall(ClockStall),
+    /// See [`Backlog`].
+    #[serde(rename = "behind")]
+    Backlog(Backlog),
     /// See [`End`].
     End(End),
 }
 
-/// Where a record stands: (file, line), from 0 and 1.
+/// The file and line of a record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
-    /// From 0, in the order read.
+pub struct Location {
+    /// Index of the file in reading order, from 0.
     pub file: u32,
-    /// From 1.
+    /// Line number, from 1.
     pub line: u32,
 }
 
-/// A record and where it stands.
+/// A record with its location.
 #[derive(Clone, Debug)]
-pub struct At<T> {
-    /// Where it stands.
-    pub place: Place,
-    /// What it says.
-    pub is: T,
+pub struct Located<T> {
+    /// Where the record was read.
+    pub location: Location,
+    /// The record.
+    pub record: T,
 }
 
-/// Everything that was read.
+/// The records of one run, read from one or more files.
 #[derive(Debug, Default)]
 pub struct History {
     names: Vec<String>,
     texts: Vec<String>,
-    /// Start of each line in its text, per file: a violation shows its lines without a second copy of them.
-    starts: Vec<Vec<usize>>,
-    /// In the order of their files.
-    pub records: Vec<At<Record>>,
-    /// Lines that are no record: (where, why).
-    pub broken: Vec<(Place, String)>,
+    /// Per file, the byte offset of each line, so that lines can be quoted without storing them twice.
+    line_offsets: Vec<Vec<usize>>,
+    /// All records, in file order.
+    pub records: Vec<Located<Record>>,
+    /// Lines that failed to parse, with the error.
+    pub parse_errors: Vec<(Location, String)>,
 }
 
 impl History {
@@ -445,7 +452,7 @@ impl History {
         Ok(history)
     }
 
-    /// A history of records that were never a file: how the checkers are proven.
+    /// Builds a history in memory.
     pub fn of(records: &[Record]) -> History {
         let mut text = String::new();
         for record in records {
@@ -459,61 +466,61 @@ impl History {
 
     fn add(&mut self, name: &str, text: String) {
         let file = self.texts.len() as u32;
-        let mut starts = Vec::new();
+        let mut line_offsets = Vec::new();
         let mut start = 0;
         for (n, line) in text.split_inclusive('\n').enumerate() {
-            starts.push(start);
+            line_offsets.push(start);
             start += line.len();
-            let place = Place {
+            let location = Location {
                 file,
                 line: n as u32 + 1,
             };
             match line.trim() {
                 "" => {}
                 line => match serde_json::from_str(line) {
-                    Ok(is) => self.records.push(At { place, is }),
-                    Err(error) => self.broken.push((place, error.to_string())),
+                    Ok(record) => self.records.push(Located { location, record }),
+                    Err(error) => self.parse_errors.push((location, error.to_string())),
                 },
             }
         }
         self.names.push(name.into());
         self.texts.push(text);
-        self.starts.push(starts);
+        self.line_offsets.push(line_offsets);
     }
 
-    /// A line as it stands in its file, with its address.
-    pub fn show(&self, place: Place) -> String {
-        let (file, n) = (place.file as usize, place.line as usize - 1);
-        let line = self.starts.get(file).and_then(|starts| {
-            let (from, text) = (*starts.get(n)?, &self.texts[file]);
-            let to = starts.get(n + 1).copied().unwrap_or(text.len());
+    /// Formats a line as `file:line: text`.
+    pub fn show(&self, location: Location) -> String {
+        let (file, n) = (location.file as usize, location.line as usize - 1);
+        let line = self.line_offsets.get(file).and_then(|line_offsets| {
+            let (from, text) = (*line_offsets.get(n)?, &self.texts[file]);
+            let to = line_offsets.get(n + 1).copied().unwrap_or(text.len());
             Some(text[from..to].trim_end())
         });
         let name = self.names.get(file).map_or("?", String::as_str);
-        format!("{name}:{}: {}", place.line, line.unwrap_or("?"))
+        format!("{name}:{}: {}", location.line, line.unwrap_or("?"))
     }
 }
 
-/// Writes a history, line by line.
+/// A buffered writer of history files.
 pub struct Writer {
     file: std::io::BufWriter<std::fs::File>,
 }
 
 impl Writer {
-    /// A new history at `path`.
+    /// Creates or truncates `path`.
     pub fn create(path: &Path) -> std::io::Result<Writer> {
         Ok(Writer {
             file: std::io::BufWriter::with_capacity(1 << 20, std::fs::File::create(path)?),
         })
     }
 
-    /// One more line.
+    /// Appends a record.
     pub fn write(&mut self, record: &Record) -> std::io::Result<()> {
         serde_json::to_writer(&mut self.file, record)?;
         self.file.write_all(b"\n")
     }
 
-    /// On disk.
+    /// Flushes and syncs the file.
     pub fn finish(mut self) -> std::io::Result<()> {
         self.file.flush()?;
         self.file.get_ref().sync_all()
@@ -526,37 +533,47 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_shown_where_it_stands() {
+    fn lines_are_quoted_with_their_location() {
         let mut history = History::default();
         history.add(
             "h",
             "{\"k\":\"end\",\"t\":1,\"ops\":2,\"healed\":true}\n\nnot a record\n".into(),
         );
         assert_eq!(history.records.len(), 1);
-        assert_eq!(history.broken.len(), 1);
-        assert_eq!(history.show(history.broken[0].0), "h:3: not a record");
+        assert_eq!(history.parse_errors.len(), 1);
+        assert_eq!(history.show(history.parse_errors[0].0), "h:3: not a record");
         assert_eq!(
-            history.show(Place { file: 0, line: 1 }),
+            history.show(Location { file: 0, line: 1 }),
             r#"h:1: {"k":"end","t":1,"ops":2,"healed":true}"#
         );
     }
 
     #[test]
-    fn what_is_written_is_what_is_read() {
-        let inv = Inv {
+    fn every_record_type_keeps_its_tag() {
+        for tag in [
+            "meta", "inv", "ret", "evt", "sub", "log", "nem", "role", "med", "held", "behind", "end",
+        ] {
+            let record: Record = serde_json::from_value(serde_json::json!({ "k": tag })).unwrap();
+            assert_eq!(serde_json::to_value(record).unwrap()["k"], tag);
+        }
+    }
+
+    #[test]
+    fn records_round_trip_through_json() {
+        let inv = Invocation {
             t: 5,
             p: 1,
             op: 2,
             f: "bid".into(),
             a: "x".into(),
             amt: Some(9),
-            ..Inv::default()
+            ..Invocation::default()
         };
-        let text = serde_json::to_string(&Record::Inv(inv)).unwrap();
+        let text = serde_json::to_string(&Record::Invocation(inv)).unwrap();
         assert_eq!(text, r#"{"k":"inv","t":5,"p":1,"op":2,"f":"bid","a":"x","amt":9}"#);
         assert!(matches!(
             serde_json::from_str(&text),
-            Ok(Record::Inv(Inv { amt: Some(9), .. }))
+            Ok(Record::Invocation(Invocation { amt: Some(9), .. }))
         ));
     }
 }

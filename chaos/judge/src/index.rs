@@ -1,175 +1,173 @@
-//! A history with its records related to each other: what every check starts from.
+//! An index over a history, built once in O(n log n) and shared by all checkers.
 //!
-//! Built once in O(n log n): operations pair `inv` with `ret`; attempts of one bid are grouped by its id; each auction
-//! has one reference log (the longest that a replica gave: C2 holds all others against it) whose versions are looked up
-//! by `seq`; faults are intervals.
+//! It pairs each invocation with its completion, groups the attempts of a bid by idempotency key, and turns faults into
+//! intervals. Each auction's reference log is the longest one that any replica dumped. C2 compares the others with it.
 
 use crate::history::{
-    At, Behind, End, Evt, Held, History, Inv, Log, Med, Meta, Nanos, Nem, Place, Record, Ret, Role, Sub,
+    Backlog, ClockStall, Completion, End, FaultEvent, History, Invocation, Located, Location, Log, Meta, Nanos, Record,
+    Role, Subscription, VideoFrame, ViewerEvent,
 };
 use std::collections::{BTreeMap, HashMap};
 
-/// An operation, whole.
+/// An invocation and its completion.
 #[derive(Debug)]
 pub(crate) struct Op<'h> {
-    pub(crate) inv: &'h Inv,
-    pub(crate) inv_at: Place,
-    /// `None`: it never came back, which is the same as unknown.
-    pub(crate) ret: Option<(&'h Ret, Place)>,
+    pub(crate) inv: &'h Invocation,
+    pub(crate) inv_at: Location,
+    /// `None` if the operation never completed, which counts as an unknown outcome.
+    pub(crate) ret: Option<(&'h Completion, Location)>,
 }
 
 impl<'h> Op<'h> {
-    /// The answer, if it is `ok`.
-    pub(crate) fn ok(&self) -> Option<&'h Ret> {
+    /// The completion, if it is `ok`.
+    pub(crate) fn ok(&self) -> Option<&'h Completion> {
         self.ret.map(|(ret, _)| ret).filter(|ret| ret.st == "ok")
     }
 
-    /// The answer, if it is `fail`.
-    pub(crate) fn fail(&self) -> Option<&'h Ret> {
+    /// The completion, if it is `fail`.
+    pub(crate) fn fail(&self) -> Option<&'h Completion> {
         self.ret.map(|(ret, _)| ret).filter(|ret| ret.st == "fail")
     }
 
-    /// Neither: it may or may not have happened.
+    /// Whether the operation may or may not have taken effect.
     pub(crate) fn unknown(&self) -> bool {
         self.ok().is_none() && self.fail().is_none()
     }
 
-    /// What names it, if it is a bid; what it doesn't say is empty.
+    /// The key shared by all attempts of a bid. Absent fields are empty.
     pub(crate) fn key(&self) -> BidKey<'h> {
-        let said = |word: &'h Option<String>| word.as_deref().unwrap_or("");
-        (&self.inv.a, said(&self.inv.bidder), said(&self.inv.idem))
+        let or_empty = |field: &'h Option<String>| field.as_deref().unwrap_or("");
+        (&self.inv.a, or_empty(&self.inv.bidder), or_empty(&self.inv.idem))
     }
 
-    /// The lines that show it.
-    pub(crate) fn lines(&self) -> Vec<Place> {
+    /// The operation's history lines.
+    pub(crate) fn lines(&self) -> Vec<Location> {
         std::iter::once(self.inv_at)
-            .chain(self.ret.map(|(_, place)| place))
+            .chain(self.ret.map(|(_, location)| location))
             .collect()
     }
 }
 
-/// What names a bid: (auction, bidder, id).
+/// Identifies a bid: (auction, bidder, idempotency key).
 pub(crate) type BidKey<'h> = (&'h str, &'h str, &'h str);
 
-/// One auction: its logs and who spoke of it.
+/// The dumped logs of one auction.
 #[derive(Debug, Default)]
 pub(crate) struct Auction<'h> {
-    /// Each replica's log, in the order dumped.
-    pub(crate) logs: BTreeMap<u64, Vec<&'h At<Record>>>,
-    /// The longest of them, by `seq`.
-    pub(crate) versions: Vec<(&'h Log, Place)>,
-    /// Its shard.
+    /// Each node's log, in dump order.
+    pub(crate) logs: BTreeMap<u64, Vec<&'h Located<Record>>>,
+    /// The reference log: the longest one, sorted by `seq`.
+    pub(crate) versions: Vec<(&'h Log, Location)>,
     pub(crate) shard: u32,
-    /// The version that its (first) close made.
+    /// The version of the first close event.
     pub(crate) closed: Option<u64>,
 }
 
 impl<'h> Auction<'h> {
-    /// The event that made version `seq`.
-    pub(crate) fn version(&self, seq: u64) -> Option<&(&'h Log, Place)> {
+    /// The event that created version `seq`.
+    pub(crate) fn version(&self, seq: u64) -> Option<&(&'h Log, Location)> {
         let index = usize::try_from(seq.checked_sub(1)?).ok()?;
         self.versions.get(index).filter(|(log, _)| log.seq == seq)
     }
 }
 
-/// A fault, from its start to its stop.
+/// The interval during which a fault was active.
 #[derive(Clone, Debug)]
 pub(crate) struct Fault<'h> {
     pub(crate) from: Nanos,
-    /// The end of the run if it never stopped.
+    /// The end of the run if the fault never stopped.
     pub(crate) to: Nanos,
-    pub(crate) nem: &'h Nem,
+    pub(crate) nem: &'h FaultEvent,
 }
 
-/// The history, related.
+/// A history's records, grouped by type and linked to each other.
 #[derive(Debug, Default)]
-pub(crate) struct Book<'h> {
-    pub(crate) metas: Vec<(&'h Meta, Place)>,
-    pub(crate) ends: Vec<(&'h End, Place)>,
-    /// By `inv.t`.
+pub(crate) struct HistoryIndex<'h> {
+    pub(crate) metas: Vec<(&'h Meta, Location)>,
+    pub(crate) ends: Vec<(&'h End, Location)>,
+    /// Sorted by invocation time.
     pub(crate) ops: Vec<Op<'h>>,
-    /// Answers to nothing.
-    pub(crate) orphans: Vec<(&'h Ret, Place)>,
-    /// Operations with a number that was used before.
-    pub(crate) reused: Vec<Place>,
-    /// Bids by their key: indices into `ops`.
+    /// Completions without a matching invocation.
+    pub(crate) orphans: Vec<(&'h Completion, Location)>,
+    /// Invocations that reuse an operation id.
+    pub(crate) reused: Vec<Location>,
+    /// The attempts of each bid, as indices into `ops`.
     pub(crate) bids: HashMap<BidKey<'h>, Vec<usize>>,
     pub(crate) auctions: BTreeMap<&'h str, Auction<'h>>,
-    /// By time.
-    pub(crate) evts: Vec<(&'h Evt, Place)>,
-    pub(crate) subs: Vec<(&'h Sub, Place)>,
+    /// Sorted by time.
+    pub(crate) events: Vec<(&'h ViewerEvent, Location)>,
+    pub(crate) subscriptions: Vec<(&'h Subscription, Location)>,
     pub(crate) faults: Vec<Fault<'h>>,
-    pub(crate) nems: Vec<(&'h Nem, Place)>,
-    pub(crate) helds: Vec<(&'h Held, Place)>,
-    /// In order of office, then of node.
-    pub(crate) behinds: Vec<(&'h Behind, Place)>,
+    pub(crate) nemesis: Vec<(&'h FaultEvent, Location)>,
+    pub(crate) stalls: Vec<(&'h ClockStall, Location)>,
+    /// Sorted by leader epoch, then by node.
+    pub(crate) backlogs: Vec<(&'h Backlog, Location)>,
     pub(crate) roles: Vec<&'h Role>,
-    pub(crate) meds: Vec<(&'h Med, Place)>,
-    /// The last moment that anyone wrote down.
+    pub(crate) frames: Vec<(&'h VideoFrame, Location)>,
+    /// Latest time of any operation, viewer or nemesis record.
     pub(crate) last: Nanos,
-    /// The first.
+    /// Earliest such time.
     pub(crate) first: Nanos,
 }
 
-impl<'h> Book<'h> {
-    /// Relates the records of a history.
-    pub(crate) fn of(history: &'h History) -> Book<'h> {
-        let mut book = Book {
+impl<'h> HistoryIndex<'h> {
+    pub(crate) fn of(history: &'h History) -> HistoryIndex<'h> {
+        let mut index = HistoryIndex {
             first: Nanos::MAX,
             last: Nanos::MIN,
-            ..Book::default()
+            ..HistoryIndex::default()
         };
         let mut by_op: HashMap<u64, usize> = HashMap::new();
         let mut rets = Vec::new();
         for at in &history.records {
-            let place = at.place;
-            let t = match &at.is {
-                Record::Inv(inv) => {
-                    if by_op.insert(inv.op, book.ops.len()).is_some() {
-                        book.reused.push(place);
+            let location = at.location;
+            let t = match &at.record {
+                Record::Invocation(inv) => {
+                    if by_op.insert(inv.op, index.ops.len()).is_some() {
+                        index.reused.push(location);
                     }
-                    book.ops.push(Op {
+                    index.ops.push(Op {
                         inv,
-                        inv_at: place,
+                        inv_at: location,
                         ret: None,
                     });
                     Some(inv.t)
                 }
-                Record::Ret(ret) => {
-                    rets.push((ret, place));
+                Record::Completion(ret) => {
+                    rets.push((ret, location));
                     Some(ret.t)
                 }
-                Record::Evt(evt) => {
-                    book.evts.push((evt, place));
+                Record::ViewerEvent(evt) => {
+                    index.events.push((evt, location));
                     Some(evt.t)
                 }
-                Record::Sub(sub) => {
-                    book.subs.push((sub, place));
+                Record::Subscription(sub) => {
+                    index.subscriptions.push((sub, location));
                     Some(sub.t)
                 }
-                Record::Nem(nem) => {
-                    book.nems.push((nem, place));
+                Record::FaultEvent(nem) => {
+                    index.nemesis.push((nem, location));
                     Some(nem.t)
                 }
-                other => book.rest(other, at),
+                other => index.add_untimed(other, at),
             };
             if let Some(t) = t {
-                (book.first, book.last) = (book.first.min(t), book.last.max(t));
+                (index.first, index.last) = (index.first.min(t), index.last.max(t));
             }
         }
-        book.pair(&by_op, rets);
-        book.index();
-        book
+        index.pair_completions(&by_op, rets);
+        index.sort_and_link();
+        index
     }
 
-    fn rest(&mut self, record: &'h Record, at: &'h At<Record>) -> Option<Nanos> {
+    fn add_untimed(&mut self, record: &'h Record, at: &'h Located<Record>) -> Option<Nanos> {
         match record {
-            Record::Meta(meta) => self.metas.push((meta, at.place)),
-            Record::End(end) => self.ends.push((end, at.place)),
-            Record::Held(held) => self.helds.push((held, at.place)),
-            Record::Behind(behind) => self.behinds.push((behind, at.place)),
+            Record::Meta(meta) => self.metas.push((meta, at.location)),
+            Record::End(end) => self.ends.push((end, at.location)),
+            Record::ClockStall(held) => self.stalls.push((held, at.location)),
+            Record::Backlog(behind) => self.backlogs.push((behind, at.location)),
             Record::Role(role) => self.roles.push(role),
-            Record::Med(med) => self.meds.push((med, at.place)),
+            Record::VideoFrame(med) => self.frames.push((med, at.location)),
             Record::Log(log) if log.ty != "chat" => {
                 let auction = self.auctions.entry(&log.a).or_default();
                 auction.shard = log.shard;
@@ -180,17 +178,17 @@ impl<'h> Book<'h> {
         None
     }
 
-    fn pair(&mut self, by_op: &HashMap<u64, usize>, rets: Vec<(&'h Ret, Place)>) {
-        for (ret, place) in rets {
+    fn pair_completions(&mut self, by_op: &HashMap<u64, usize>, rets: Vec<(&'h Completion, Location)>) {
+        for (ret, location) in rets {
             match by_op.get(&ret.op).and_then(|i| self.ops.get_mut(*i)) {
-                Some(op) if op.inv.p == ret.p && op.ret.is_none() => op.ret = Some((ret, place)),
-                _ => self.orphans.push((ret, place)),
+                Some(op) if op.inv.p == ret.p && op.ret.is_none() => op.ret = Some((ret, location)),
+                _ => self.orphans.push((ret, location)),
             }
         }
         self.ops.sort_by_key(|op| (op.inv.t, op.inv_at));
     }
 
-    fn index(&mut self) {
+    fn sort_and_link(&mut self) {
         for (i, op) in self.ops.iter().enumerate().filter(|(_, op)| op.inv.f == "bid") {
             self.bids.entry(op.key()).or_default().push(i);
         }
@@ -204,12 +202,13 @@ impl<'h> Book<'h> {
                 .map(|(log, _)| log.seq);
             auction.versions = versions;
         }
-        self.behinds.sort_by_key(|(b, place)| (b.term, b.turn, b.node, *place));
-        self.evts.sort_by_key(|(evt, place)| (evt.t, *place));
-        self.subs.sort_by_key(|(sub, place)| (sub.t, *place));
-        self.nems.sort_by_key(|(nem, place)| (nem.t, *place));
-        let mut open: BTreeMap<u64, &'h Nem> = BTreeMap::new();
-        for (nem, _) in &self.nems {
+        self.backlogs
+            .sort_by_key(|(b, location)| (b.term, b.turn, b.node, *location));
+        self.events.sort_by_key(|(evt, location)| (evt.t, *location));
+        self.subscriptions.sort_by_key(|(sub, location)| (sub.t, *location));
+        self.nemesis.sort_by_key(|(nem, location)| (nem.t, *location));
+        let mut open: BTreeMap<u64, &'h FaultEvent> = BTreeMap::new();
+        for (nem, _) in &self.nemesis {
             match nem.ev.as_str() {
                 "start" if nem.eff != "skipped" => {
                     open.insert(nem.id, nem);
@@ -234,29 +233,29 @@ impl<'h> Book<'h> {
         self.faults.sort_by_key(|fault| (fault.from, fault.to));
     }
 
-    /// The rule of the run.
+    /// The run's metadata, or defaults if there is none.
     pub(crate) fn meta(&self) -> Meta {
         self.metas.first().map(|(meta, _)| (*meta).clone()).unwrap_or_default()
     }
 
-    /// The first call and the first good answer of each bid that was accepted: (auction, seq) -> its attempts.
+    /// All attempts of the bid that created `log`.
     pub(crate) fn attempts(&self, log: &'h Log) -> impl Iterator<Item = &Op<'h>> {
-        self.named((&log.a, &log.bidder, &log.idem))
+        self.attempts_by_key((&log.a, &log.bidder, &log.idem))
     }
 
-    fn named(&self, key: BidKey<'h>) -> impl Iterator<Item = &Op<'h>> {
+    fn attempts_by_key(&self, key: BidKey<'h>) -> impl Iterator<Item = &Op<'h>> {
         self.bids.get(&key).into_iter().flatten().map(|i| &self.ops[*i])
     }
 
-    /// When an operation was first called: a bid that names its bidder and its id, at the first of its attempts.
-    pub(crate) fn first_call(&self, op: &Op<'h>) -> Nanos {
-        let named = op.inv.f == "bid" && op.inv.bidder.is_some() && op.inv.idem.is_some();
-        let again = named.then(|| self.named(op.key()).map(|op| op.inv.t).min());
-        again.flatten().unwrap_or(op.inv.t)
+    /// The invocation time of an operation. For a bid with a bidder and key, that of its first attempt.
+    pub(crate) fn first_invocation(&self, op: &Op<'h>) -> Nanos {
+        let has_key = op.inv.f == "bid" && op.inv.bidder.is_some() && op.inv.idem.is_some();
+        let earliest = has_key.then(|| self.attempts_by_key(op.key()).map(|op| op.inv.t).min());
+        earliest.flatten().unwrap_or(op.inv.t)
     }
 
-    /// When the version of `log` can first have come about: the first call of what made it. `None`: a timer made it.
-    pub(crate) fn called(&self, log: &'h Log) -> Option<Nanos> {
+    /// The earliest time at which `log` can have been created: its bid's first invocation. `None` for other events.
+    pub(crate) fn earliest_creation(&self, log: &'h Log) -> Option<Nanos> {
         if log.ty != "bid" {
             return None;
         }
@@ -265,9 +264,9 @@ impl<'h> Book<'h> {
 }
 
 /// A log line of a record.
-pub(crate) fn log_of(at: &At<Record>) -> Option<(&Log, Place)> {
-    match &at.is {
-        Record::Log(log) => Some((log, at.place)),
+pub(crate) fn log_of(at: &Located<Record>) -> Option<(&Log, Location)> {
+    match &at.record {
+        Record::Log(log) => Some((log, at.location)),
         _ => None,
     }
 }

@@ -1,12 +1,12 @@
-//! The judge: a run's history as types, its records related to each other, and the promises as checks over them.
+//! A Jepsen-style checker: the types of a recorded history, an index over it, and one checker per property.
 //!
 //! ```text
 //!   chaos (real processes)  --.
-//!                              >-- history --> book --> check --> pass | fail | unknown
+//!                              >-- history --> index --> check --> pass | fail | unknown
 //!   chaos-sim (simulated)   --'
 //! ```
 //!
-//! It knows nothing of the product's code: it judges by what the history says.
+//! This crate depends on none of the product's code. It reads only the history.
 
 pub mod check;
 pub mod history;

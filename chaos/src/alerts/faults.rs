@@ -1,6 +1,6 @@
-//! How a condition is made from outside: a small disk, a slow one, a wire that is cut, a page of made-up metrics.
+//! External fault injection: a small disk, slow fsync, a one-way partition and a fake metrics endpoint.
 //!
-//! Nothing here is known to the node: its binary is the one that operators run.
+//! None of it needs support in the node, so scenarios run the production binary.
 
 use anyhow::{Context as _, Result, ensure};
 use std::{
@@ -19,10 +19,9 @@ use tokio::{
     task::JoinSet,
 };
 
-/// Bytes of the small disk.
-const DISK: u64 = 192 << 20;
+const DISK_BYTES: u64 = 192 << 20;
 
-/// A file system in memory, mounted where a node keeps its data; needs root, and a mount namespace of one's own is polite.
+/// A tmpfs mounted on a node's data directory. Needs root, preferably in a private mount namespace.
 pub(super) struct SmallDisk {
     at: PathBuf,
 }
@@ -31,20 +30,20 @@ impl SmallDisk {
     pub(super) fn mount(at: &Path) -> Result<SmallDisk> {
         std::fs::create_dir_all(at)?;
         let done = Command::new("mount")
-            .args(["-t", "tmpfs", "-o", &format!("size={DISK}"), "rushroom-alerts"])
+            .args(["-t", "tmpfs", "-o", &format!("size={DISK_BYTES}"), "rushroom-alerts"])
             .arg(at)
             .status()
             .context("running mount")?;
         ensure!(
             done.success(),
-            "a small disk at {}: {done} (are you root?)",
+            "mounting a tmpfs at {} failed: {done} (root is required)",
             at.display()
         );
         Ok(SmallDisk { at: at.into() })
     }
 
-    /// Fills it until only so many bytes are free.
-    pub(super) fn leave(&self, free: u64) -> Result<()> {
+    /// Fills the disk until only `free` bytes remain.
+    pub(super) fn fill_until(&self, free: u64) -> Result<()> {
         let stat = rustix::fs::statvfs(&self.at)?;
         let mut now = stat.f_bavail * stat.f_frsize;
         let mut filler = std::fs::OpenOptions::new()
@@ -56,7 +55,6 @@ impl SmallDisk {
             let n = block.len().min(usize::try_from(now - free).unwrap_or(usize::MAX));
             match filler.write_all(&block[..n]) {
                 Ok(()) => now -= n as u64,
-                // As full as it can be.
                 Err(error) if error.kind() == std::io::ErrorKind::StorageFull => break,
                 Err(error) => return Err(error.into()),
             }
@@ -84,14 +82,14 @@ impl Drop for SmallDisk {
     }
 }
 
-/// A process whose every fdatasync takes longer, until this is dropped.
+/// Delays every fdatasync of a process with `strace`, until dropped.
 pub(super) struct SlowDisk(Child);
 
 impl SlowDisk {
-    pub(super) fn of(pid: u32, more_ms: u64) -> Result<SlowDisk> {
+    pub(super) fn of(pid: u32, delay_ms: u64) -> Result<SlowDisk> {
         let child = Command::new("strace")
             .args(["-f", "-qq", "-o", "/dev/null", "-e", "trace=fdatasync", "-e"])
-            .arg(format!("inject=fdatasync:delay_enter={}", more_ms * 1_000))
+            .arg(format!("inject=fdatasync:delay_enter={}", delay_ms * 1_000))
             .args(["-p", &pid.to_string()])
             .stdin(Stdio::null())
             .stderr(Stdio::null())
@@ -103,7 +101,7 @@ impl SlowDisk {
 
 impl Drop for SlowDisk {
     fn drop(&mut self) {
-        // SIGTERM, so that it lets go of the process first.
+        // SIGTERM lets strace detach cleanly.
         if let Some(pid) = i32::try_from(self.0.id()).ok().and_then(rustix::process::Pid::from_raw) {
             let _ = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
         }
@@ -111,26 +109,26 @@ impl Drop for SlowDisk {
     }
 }
 
-/// The address by which others reach a node: cut, it hears nobody, while it still reaches them.
-pub(super) struct Gate {
+/// A TCP proxy in front of a node. Closing it blocks inbound connections, while the node's outbound ones still work.
+pub(super) struct PartitionProxy {
     open: watch::Sender<bool>,
     _tasks: JoinSet<()>,
 }
 
-impl Gate {
-    pub(super) async fn open(port: u16, to: String) -> Result<Gate> {
+impl PartitionProxy {
+    pub(super) async fn open(port: u16, to: String) -> Result<PartitionProxy> {
         let listener = TcpListener::bind(("127.0.0.1", port)).await?;
         let open = watch::channel(true).0;
         let mut tasks = JoinSet::new();
         let state = open.subscribe();
         tasks.spawn(async move {
-            let mut carried = JoinSet::new();
+            let mut connections = JoinSet::new();
             while let Ok((from, _)) = listener.accept().await {
-                carried.spawn(carry(from, to.clone(), state.clone()));
-                while carried.try_join_next().is_some() {}
+                connections.spawn(forward(from, to.clone(), state.clone()));
+                while connections.try_join_next().is_some() {}
             }
         });
-        Ok(Gate { open, _tasks: tasks })
+        Ok(PartitionProxy { open, _tasks: tasks })
     }
 
     pub(super) fn set(&self, open: bool) {
@@ -138,47 +136,47 @@ impl Gate {
     }
 }
 
-async fn carry(mut from: TcpStream, to: String, mut open: watch::Receiver<bool>) {
+async fn forward(mut from: TcpStream, to: String, mut open: watch::Receiver<bool>) {
     if !*open.borrow_and_update() {
         return;
     }
-    let Ok(mut there) = TcpStream::connect(to).await else {
+    let Ok(mut upstream) = TcpStream::connect(to).await else {
         return;
     };
-    let _ = (from.set_nodelay(true), there.set_nodelay(true));
+    let _ = (from.set_nodelay(true), upstream.set_nodelay(true));
     tokio::select! {
-        _ = tokio::io::copy_bidirectional(&mut from, &mut there) => {}
+        _ = tokio::io::copy_bidirectional(&mut from, &mut upstream) => {}
         _ = open.wait_for(|open| !open) => {}
     }
 }
 
-/// A page of one made-up counter.
-pub(super) struct Forged {
+/// A metrics endpoint that serves one series with a settable value.
+pub(super) struct FakeMetrics {
     pub(super) url: String,
     value: Arc<AtomicU64>,
     _tasks: JoinSet<()>,
 }
 
-impl Forged {
-    pub(super) async fn serve(series: &'static str) -> Result<Forged> {
+impl FakeMetrics {
+    pub(super) async fn serve(series: &'static str) -> Result<FakeMetrics> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let url = format!("http://{}", listener.local_addr()?);
         let value = Arc::new(AtomicU64::new(0));
-        let shown = value.clone();
+        let served = value.clone();
         let mut tasks = JoinSet::new();
         tasks.spawn(async move {
             while let Ok((mut stream, _)) = listener.accept().await {
-                let body = format!("{series} {}\n", shown.load(Ordering::Relaxed));
-                let answer = format!(
+                let body = format!("{series} {}\n", served.load(Ordering::Relaxed));
+                let response = format!(
                     "HTTP/1.1 200 OK\r\nContent-Type: text/plain; version=0.0.4\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
                     body.len()
                 );
-                let mut asked = [0; 2048];
-                let _ = tokio::io::AsyncReadExt::read(&mut stream, &mut asked).await;
-                let _ = stream.write_all(answer.as_bytes()).await;
+                let mut request = [0; 2048];
+                let _ = tokio::io::AsyncReadExt::read(&mut stream, &mut request).await;
+                let _ = stream.write_all(response.as_bytes()).await;
             }
         });
-        Ok(Forged {
+        Ok(FakeMetrics {
             url,
             value,
             _tasks: tasks,

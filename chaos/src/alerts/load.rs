@@ -1,6 +1,4 @@
-//! Bids and closes in the background of a scene: what makes logs grow, replicas lag and latencies show. And a picture, for whom that is the point.
-//!
-//! Deliberately absent: judging. Bids may fail here; that is often the point.
+//! Background load and fixtures for the alert scenarios. Failed requests are expected and ignored.
 
 use crate::bench::upload;
 use anyhow::{Context as _, Result};
@@ -8,7 +6,7 @@ use client::{Api, Role, wire::NewAuction};
 use std::{sync::Arc, time::Duration};
 use tokio::task::JoinSet;
 
-/// Ends when it is dropped.
+/// Running load. Dropping it stops the tasks.
 pub(super) struct Load(#[allow(dead_code)] JoinSet<()>);
 
 fn auction(id: &str, duration_ms: u64) -> NewAuction {
@@ -24,7 +22,7 @@ fn auction(id: &str, duration_ms: u64) -> NewAuction {
     }
 }
 
-/// Bidders on an auction of each shard or so, by whichever node answers.
+/// Starts `bidders` clients that bid continuously on eight auctions, about one per shard.
 pub(super) async fn bids(api: &Api, name: &str, bidders: usize) -> Result<Load> {
     let seller = api.guest("load", Role::Seller).await?;
     let selling = api.with_token(&seller.token);
@@ -42,7 +40,7 @@ pub(super) async fn bids(api: &Api, name: &str, bidders: usize) -> Result<Load> 
             for k in 0_u64.. {
                 match api.bid(&id, amount, &format!("{name}-{n}-{k}")).await {
                     Ok(verdict) => amount = amount.max(verdict.price) + 1,
-                    // Low, busy, or nobody there: by then others have bid.
+                    // Others have probably raised the price meanwhile.
                     Err(_) => amount += 10,
                 }
                 tokio::time::sleep(Duration::from_millis(5)).await;
@@ -52,7 +50,7 @@ pub(super) async fn bids(api: &Api, name: &str, bidders: usize) -> Result<Load> 
     Ok(Load(tasks))
 }
 
-/// Drafts with long descriptions, by `sellers` at once: bytes for the log, whatever pace bidders are held to.
+/// Creates drafts with long descriptions, which grow the WAL regardless of the bid rate limit.
 pub(super) async fn drafts(api: &Api, name: &str, sellers: usize) -> Result<Load> {
     let mut tasks = JoinSet::new();
     for n in 0..sellers {
@@ -64,7 +62,7 @@ pub(super) async fn drafts(api: &Api, name: &str, sellers: usize) -> Result<Load
                     description: Some("a very long story ".repeat(200)),
                     ..auction(&format!("{name}-draft-{n}-{k}"), 3_600_000)
                 };
-                // Refused by a node that is short of room, until another one leads there.
+                // A leader that is low on disk space rejects these until leadership moves.
                 let _ = api.create(&draft).await;
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
@@ -73,7 +71,7 @@ pub(super) async fn drafts(api: &Api, name: &str, sellers: usize) -> Result<Load
     Ok(Load(tasks))
 }
 
-/// Auctions of one second each, one after the other, by `sellers` at once.
+/// Starts one-second auctions continuously, from `sellers` clients.
 pub(super) async fn closes(api: &Api, name: &str, sellers: usize) -> Result<Load> {
     let mut tasks = JoinSet::new();
     for n in 0..sellers {
@@ -92,8 +90,8 @@ pub(super) async fn closes(api: &Api, name: &str, sellers: usize) -> Result<Load
     Ok(Load(tasks))
 }
 
-/// An auction that is over, with a bid: its id.
-pub(super) async fn over(api: &Api, id: &str) -> Result<String> {
+/// Creates an auction with one bid, cancels it and returns its id.
+pub(super) async fn closed_auction(api: &Api, id: &str) -> Result<String> {
     let seller = api.guest("over", Role::Seller).await?;
     let selling = api.with_token(&seller.token);
     selling.create(&auction(id, 3_600_000)).await?;
@@ -105,43 +103,43 @@ pub(super) async fn over(api: &Api, id: &str) -> Result<String> {
 }
 
 /// One white pixel, as GIF.
-const DOT: &[u8] = b"GIF89a\x01\0\x01\0\x80\0\0\xff\xff\xff\0\0\0,\0\0\0\0\x01\0\x01\0\0\x02\x02D\x01\0;";
+const PIXEL_GIF: &[u8] = b"GIF89a\x01\0\x01\0\x80\0\0\xff\xff\xff\0\0\0,\0\0\0\0\x01\0\x01\0\0\x02\x02D\x01\0;";
 
-/// An item's only picture, as its seller sees it.
-pub(super) struct Picture {
+/// An item's only uploaded image, accessed as its seller.
+pub(super) struct UploadedImage {
     http: reqwest::Client,
     token: String,
-    /// Where the item's pictures are listed.
+    /// URL of the item's media list.
     list: String,
     id: String,
 }
 
-/// A new item with a picture, which the first node has.
-pub(super) async fn picture(api: &Api, id: &str) -> Result<Picture> {
+/// Creates an item and uploads an image to the first node.
+pub(super) async fn upload_image(api: &Api, id: &str) -> Result<UploadedImage> {
     let seller = api.guest("picture", Role::Seller).await?;
     api.with_token(&seller.token).create(&auction(id, 3_600_000)).await?;
-    let (http, dot) = (reqwest::Client::new(), bytes::Bytes::from_static(DOT));
-    Ok(Picture {
-        id: upload(&http, api, &seller.token, id, &dot, dot.len()).await?,
+    let (http, gif) = (reqwest::Client::new(), bytes::Bytes::from_static(PIXEL_GIF));
+    Ok(UploadedImage {
+        id: upload(&http, api, &seller.token, id, &gif, gif.len()).await?,
         list: format!("{}/api/v1/auctions/{id}/goods", api.nodes()[0]),
         token: seller.token,
         http,
     })
 }
 
-impl Picture {
-    /// How far it is.
-    pub(super) async fn work(&self) -> Result<String> {
+impl UploadedImage {
+    /// The status of the image's media job.
+    pub(super) async fn job_status(&self) -> Result<String> {
         let list = self.http.get(&self.list).bearer_auth(&self.token);
-        let goods: serde_json::Value = list.send().await?.error_for_status()?.json().await?;
-        let work = goods["items"][0]["work"].as_str();
-        work.map(str::to_owned).with_context(|| format!("no picture: {goods}"))
+        let media: serde_json::Value = list.send().await?.error_for_status()?.json().await?;
+        let work = media["items"][0]["work"].as_str();
+        work.map(str::to_owned)
+            .with_context(|| format!("the item has no image: {media}"))
     }
 
-    /// Its seller doesn't want it any more.
-    pub(super) async fn take_away(&self) -> Result<()> {
-        let gone = self.http.delete(format!("{}/{}", self.list, self.id));
-        gone.bearer_auth(&self.token).send().await?.error_for_status()?;
+    pub(super) async fn delete(&self) -> Result<()> {
+        let request = self.http.delete(format!("{}/{}", self.list, self.id));
+        request.bearer_auth(&self.token).send().await?.error_for_status()?;
         Ok(())
     }
 }

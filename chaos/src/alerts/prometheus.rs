@@ -1,14 +1,12 @@
-//! A real Prometheus with the rules of the repository, in which time is made shorter.
+//! Runs a real Prometheus with the repository's alert rules, with their durations scaled down.
 //!
 //! ```text
-//!   docs/ops/alerts.yml --`for` and ranges divided--> DIR/alerts.yml --> prometheus (own process, loopback, free port)
-//!   targets.json <-- whom it scrapes, once a second; GET /api/v1/alerts --> what fires
+//!   docs/ops/alerts.yml --`for` and ranges divided--> DIR/alerts.yml --> prometheus (child process on loopback)
+//!   targets.json: scrape targets, reloaded every second        GET /api/v1/alerts: firing alerts
 //! ```
 //!
-//! Only durations are changed: an expression, its threshold and its labels are what operators load. A range keeps at least
-//! five scrapes, and no `for` takes longer than ten seconds.
-//!
-//! Deliberately absent: Alertmanager. Who is told, and how, is not ours.
+//! Expressions, thresholds and labels are unchanged. A range keeps at least five scrapes, and no `for` exceeds ten
+//! seconds. Alertmanager is not involved, since routing is up to the operator.
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde::Deserialize;
@@ -18,14 +16,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Least and longest of a range, ms.
-const RANGE: (u64, u64) = (5_000, 60_000);
-/// Least and longest of a `for`, ms.
-const FOR: (u64, u64) = (1_000, 10_000);
-/// Longest wait for its start.
-const START_MAX: Duration = Duration::from_secs(30);
+/// Bounds of a scaled range selector.
+const RANGE_MS: (u64, u64) = (5_000, 60_000);
+/// Bounds of a scaled `for` clause.
+const FOR_MS: (u64, u64) = (1_000, 10_000);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The process; it ends with us.
+/// A Prometheus child process, killed on drop.
 pub(super) struct Prometheus {
     child: Child,
     url: String,
@@ -34,7 +31,7 @@ pub(super) struct Prometheus {
 }
 
 #[derive(Deserialize)]
-struct Answer {
+struct AlertsResponse {
     data: Data,
 }
 
@@ -51,12 +48,12 @@ struct Alert {
 }
 
 impl Prometheus {
-    /// Starts it on `port`.
-    pub(super) async fn start(rules: &Path, dir: &Path, port: u16, shorter: u64) -> Result<Prometheus> {
+    /// Starts Prometheus on `port` with durations divided by `divisor`, and waits until it is ready.
+    pub(super) async fn start(rules: &Path, dir: &Path, port: u16, divisor: u64) -> Result<Prometheus> {
         std::fs::create_dir_all(dir)?;
         let dir = dir.canonicalize()?;
         let text = std::fs::read_to_string(rules).with_context(|| rules.display().to_string())?;
-        std::fs::write(dir.join("alerts.yml"), scale(&text, shorter))?;
+        std::fs::write(dir.join("alerts.yml"), scale(&text, divisor))?;
         let targets = dir.join("targets.json");
         std::fs::write(&targets, "[]")?;
         let config = format!(
@@ -83,11 +80,11 @@ impl Prometheus {
             targets,
             http,
         };
-        let until = Instant::now() + START_MAX;
+        let until = Instant::now() + START_TIMEOUT;
         while !this.is_ready().await {
             ensure!(
                 this.child.try_wait()?.is_none(),
-                "prometheus ended: see {}",
+                "prometheus exited: see {}",
                 dir.join("prometheus.log").display()
             );
             ensure!(Instant::now() < until, "prometheus isn't ready");
@@ -97,11 +94,11 @@ impl Prometheus {
     }
 
     async fn is_ready(&self) -> bool {
-        let answer = self.http.get(format!("{}/-/ready", self.url)).send().await;
-        answer.is_ok_and(|answer| answer.status().is_success())
+        let response = self.http.get(format!("{}/-/ready", self.url)).send().await;
+        response.is_ok_and(|response| response.status().is_success())
     }
 
-    /// From now on it scrapes these.
+    /// Replaces the scrape targets.
     pub(super) fn scrape(&self, targets: &[String]) -> Result<()> {
         let hosts: Vec<&str> = targets.iter().map(|t| t.trim_start_matches("http://")).collect();
         let next = self.targets.with_extension("tmp");
@@ -110,28 +107,27 @@ impl Prometheus {
         Ok(())
     }
 
-    /// What fires, with what somebody would read.
+    /// The firing alerts, as (name, summary).
     pub(super) async fn firing(&self) -> Result<Vec<(String, String)>> {
-        let answer = self.http.get(format!("{}/api/v1/alerts", self.url)).send().await?;
-        let answer: Answer = serde_json::from_str(&answer.text().await?)?;
-        let firing = answer.data.alerts.into_iter().filter(|alert| alert.state == "firing");
-        let word = |map: &std::collections::BTreeMap<String, String>, key| map.get(key).cloned().unwrap_or_default();
+        let response = self.http.get(format!("{}/api/v1/alerts", self.url)).send().await?;
+        let response: AlertsResponse = serde_json::from_str(&response.text().await?)?;
+        let firing = response.data.alerts.into_iter().filter(|alert| alert.state == "firing");
+        let field = |map: &std::collections::BTreeMap<String, String>, key| map.get(key).cloned().unwrap_or_default();
         Ok(firing
-            .map(|a| (word(&a.labels, "alertname"), word(&a.annotations, "summary")))
+            .map(|a| (field(&a.labels, "alertname"), field(&a.annotations, "summary")))
             .collect())
     }
 
-    /// Whether it has looked at so many nodes twice. What rises before it has seen where it began never rose.
-    pub(super) async fn knows(&self, nodes: usize) -> Result<bool> {
-        // count(count_over_time(up[10s]) >= 2), as a URL has it.
+    /// Whether `nodes` targets have been scraped twice. An increase before the first samples would be invisible.
+    pub(super) async fn has_baseline(&self, nodes: usize) -> Result<bool> {
+        // URL-encoded `count(count_over_time(up[10s]) >= 2)`.
         let query = "count%28count_over_time%28up%5B10s%5D%29%3E%3D2%29";
-        let answer = self.http.get(format!("{}/api/v1/query?query={query}", self.url));
-        let answer: serde_json::Value = serde_json::from_str(&answer.send().await?.text().await?)?;
-        let known = answer["data"]["result"][0]["value"][1].as_str();
+        let response = self.http.get(format!("{}/api/v1/query?query={query}", self.url));
+        let response: serde_json::Value = serde_json::from_str(&response.send().await?.text().await?)?;
+        let known = response["data"]["result"][0]["value"][1].as_str();
         Ok(known.and_then(|known| known.parse().ok()) == Some(nodes))
     }
 
-    /// Whether this one fires now.
     pub(super) async fn is_firing(&self, alert: &str) -> Result<bool> {
         Ok(self.firing().await?.iter().any(|(name, _)| name == alert))
     }
@@ -144,7 +140,7 @@ impl Drop for Prometheus {
     }
 }
 
-/// The names of all alerts in a file of rules.
+/// The names of all alerts in a rules file.
 pub(super) fn names(rules: &Path) -> Result<Vec<String>> {
     let text = std::fs::read_to_string(rules)?;
     let names: Vec<String> = text
@@ -158,34 +154,34 @@ pub(super) fn names(rules: &Path) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// The rules with every `for` and every range divided.
-fn scale(text: &str, shorter: u64) -> String {
+/// Divides every `for` clause and range selector.
+fn scale(text: &str, divisor: u64) -> String {
     let mut out = String::new();
     for line in text.lines() {
         let indent = &line[..line.len() - line.trim_start().len()];
         match line.trim().strip_prefix("for:").and_then(|d| millis(d.trim())) {
-            Some(ms) => out.push_str(&format!("{indent}for: {}ms", (ms / shorter).clamp(FOR.0, FOR.1))),
-            None => out.push_str(&ranges(line, shorter)),
+            Some(ms) => out.push_str(&format!("{indent}for: {}ms", (ms / divisor).clamp(FOR_MS.0, FOR_MS.1))),
+            None => out.push_str(&scale_ranges(line, divisor)),
         }
         out.push('\n');
     }
     out
 }
 
-fn ranges(line: &str, shorter: u64) -> String {
+fn scale_ranges(line: &str, divisor: u64) -> String {
     let mut out = String::new();
     let mut rest = line;
     while let Some((before, after)) = rest.split_once('[') {
         out.push_str(before);
         out.push('[');
         match after.split_once(']') {
-            Some((inside, behind)) => {
+            Some((inside, tail)) => {
                 match millis(inside) {
-                    Some(ms) => out.push_str(&format!("{}ms", (ms / shorter).clamp(RANGE.0, RANGE.1))),
+                    Some(ms) => out.push_str(&format!("{}ms", (ms / divisor).clamp(RANGE_MS.0, RANGE_MS.1))),
                     None => out.push_str(inside),
                 }
                 out.push(']');
-                rest = behind;
+                rest = tail;
             }
             None => rest = after,
         }
@@ -193,7 +189,7 @@ fn ranges(line: &str, shorter: u64) -> String {
     out + rest
 }
 
-/// One number and one unit, as the rules write durations.
+/// Parses a duration of one number and one unit, such as `5m`.
 fn millis(text: &str) -> Option<u64> {
     let at = text.find(|c: char| !c.is_ascii_digit())?;
     let (number, unit) = text.split_at(at);
@@ -212,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_durations_become_shorter() {
+    fn only_durations_are_scaled() {
         let table = [
             ("        for: 5m", "        for: 5000ms"),
             ("        for: 1d", "        for: 10000ms"),

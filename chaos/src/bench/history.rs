@@ -8,7 +8,7 @@
 //! The log is compacted often here, so that the bids of the measured time make a snapshot that leaves out what is cold.
 
 use crate::{
-    bench::{Pair, SETUP, fresh_with, open},
+    bench::{BidderPair, SETUP_CONCURRENCY, open_auction, start_cluster_with},
     harness::resource_usage::{self, round1},
 };
 use anyhow::{Result, bail, ensure};
@@ -37,7 +37,7 @@ pub(crate) struct HistoryOptions {
     /// Pairs of people, each pair with one bid under way.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=4096))]
     clients: u64,
-    /// Shards of the cluster.
+    /// Number of shards.
     #[arg(long, default_value_t = 1)]
     shards: u32,
     /// Measured time, of bids on new auctions.
@@ -55,15 +55,15 @@ pub(crate) struct HistoryOptions {
 const SOLD: usize = 40;
 /// Nodes that don't have everything on disk by then never will.
 const FAILED: Duration = Duration::from_secs(120);
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Runs it; the figures as JSON.
+/// Runs the benchmark and returns its results as JSON.
 pub(crate) async fn history(options: &HistoryOptions) -> Result<Value> {
     let more = format!(
         "\n[raft]\ncold_after_ms = {}\nsnapshot_after_bytes = 1048576\n",
         options.cold_after_ms
     );
-    let (dir, mut cluster, api) = fresh_with(options.dir.as_deref(), options.shards, &more).await?;
+    let (dir, mut cluster, api) = start_cluster_with(options.dir.as_deref(), options.shards, &more).await?;
     let began = Instant::now();
     let pairs = pairs(&api, options.clients as usize).await?;
     let mut pairs = make(&api, pairs, options).await?;
@@ -80,10 +80,10 @@ pub(crate) async fn history(options: &HistoryOptions) -> Result<Value> {
     for (n, pair) in pairs.iter_mut().enumerate() {
         let seller = seller(&api, &format!("new{n}")).await?;
         (pair.auction, pair.amount) = (format!("new-{n}"), 99);
-        open(&seller, &pair.auction, options.seconds).await?;
+        open_auction(&seller, &pair.auction, options.seconds).await?;
     }
     let groups: [&[u32]; 1] = [&nodes];
-    let before = resource_usage::Usage::now(&groups)?;
+    let before = resource_usage::CpuSnapshot::now(&groups)?;
     let accepted = today(pairs, Duration::from_secs(options.seconds)).await?;
     let spent = before.since(&groups)?;
     let snapshot = largest(dir.path(), "snap").max();
@@ -113,14 +113,14 @@ async fn seller(api: &Api, name: &str) -> Result<Api> {
     Ok(api.with_token(&api.guest(name, Role::Seller).await?.token))
 }
 
-async fn pairs(api: &Api, clients: usize) -> Result<Vec<Pair>> {
-    let one = |n: usize| Pair::new(api, String::new(), n);
+async fn pairs(api: &Api, clients: usize) -> Result<Vec<BidderPair>> {
+    let one = |n: usize| BidderPair::new(api, String::new(), n);
     let all = futures_util::stream::iter(0..clients).map(one);
-    all.buffer_unordered(SETUP).try_collect().await
+    all.buffer_unordered(SETUP_CONCURRENCY).try_collect().await
 }
 
 /// Makes the history; gives the people back.
-async fn make(api: &Api, pairs: Vec<Pair>, options: &HistoryOptions) -> Result<Vec<Pair>> {
+async fn make(api: &Api, pairs: Vec<BidderPair>, options: &HistoryOptions) -> Result<Vec<BidderPair>> {
     let next = Arc::new(AtomicUsize::new(0));
     let mut tasks = JoinSet::new();
     for (n, mut pair) in pairs.into_iter().enumerate() {
@@ -138,7 +138,7 @@ async fn make(api: &Api, pairs: Vec<Pair>, options: &HistoryOptions) -> Result<V
                     selling = seller(&api, &format!("s{n}-{sold}")).await?;
                 }
                 (pair.auction, pair.amount) = (format!("old-{lot}"), 99);
-                open(&selling, &pair.auction, 3_600).await?;
+                open_auction(&selling, &pair.auction, 3_600).await?;
                 let mut accepted = 0;
                 while accepted < options.bids {
                     let (_, verdict) = pair.bid().await;
@@ -156,7 +156,7 @@ async fn make(api: &Api, pairs: Vec<Pair>, options: &HistoryOptions) -> Result<V
 }
 
 /// Bids on new auctions; how many were accepted.
-async fn today(pairs: Vec<Pair>, time: Duration) -> Result<u64> {
+async fn today(pairs: Vec<BidderPair>, time: Duration) -> Result<u64> {
     let until = Instant::now() + time;
     let mut tasks = JoinSet::new();
     for mut pair in pairs {
@@ -187,7 +187,7 @@ async fn on_disk(dir: &Path, many: u64) -> Result<()> {
         if Instant::now() > until {
             bail!("{there} of {many} are on disk after {FAILED:?}");
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -9,8 +9,8 @@
 //! what a user waits for who comes first, the other what everybody else does. Both are durable on a majority.
 
 use crate::{
-    bench::{availability::maintenance::quantile, fresh, ids_in},
-    harness::resource_usage::{self, Usage},
+    bench::{availability::maintenance::quantile, ids_in_shard, start_cluster},
+    harness::resource_usage::{self, CpuSnapshot},
 };
 use anyhow::{Context as _, Result, bail, ensure};
 use client::{
@@ -31,7 +31,7 @@ pub(crate) struct IdleOptions {
 }
 
 /// Between two looks while the cluster settles.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The measured time is told in stretches of so many seconds.
 const STRETCH: u64 = 5;
 /// Most shards that are woken.
@@ -42,16 +42,16 @@ const FAILED: Duration = Duration::from_secs(180);
 /// One replica as its node tells of it: shard, leader, term, applied.
 type Replica = (u32, Option<u64>, Option<u64>, Option<u64>);
 
-/// Runs it; the figures as JSON.
+/// Runs the benchmark and returns its results as JSON.
 pub(crate) async fn idle(options: &IdleOptions) -> Result<serde_json::Value> {
     let began = Instant::now();
-    let (dir, cluster, api) = fresh(options.shards).await?;
+    let (dir, cluster, api) = start_cluster(options.shards).await?;
     let before_idle = settled(&api, options.shards).await?;
     let settle = began.elapsed().as_secs_f64();
     tracing::info!(settle, "settled");
     let nodes = cluster.pids();
     let groups: [&[u32]; 1] = [&nodes];
-    let before = Usage::now(&groups)?;
+    let before = CpuSnapshot::now(&groups)?;
     let course = course(&groups, options.seconds).await?;
     let spent = before.since(&groups)?;
     let rss: Vec<f64> = nodes
@@ -84,7 +84,7 @@ async fn wake(api: &Api, shards: u32) -> Result<[Vec<f64>; 2]> {
     let mut took = [Vec::new(), Vec::new()];
     // The first of them pays for the connection, and isn't counted.
     for shard in 1..=shards.min(WOKEN) {
-        for (times, id) in took.iter_mut().zip(ids_in(shard, shards)) {
+        for (times, id) in took.iter_mut().zip(ids_in_shard(shard, shards)) {
             let draft = NewAuction {
                 id: Some(id.clone()),
                 title: id,
@@ -131,7 +131,7 @@ async fn settled(api: &Api, shards: u32) -> Result<Vec<Vec<Replica>>> {
             bail!("not settled after {FAILED:?}: {}", amiss(&now, shards));
         }
         last = now;
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -1,18 +1,17 @@
-//! The harness's one clock: CLOCK_MONOTONIC in nanoseconds, as the history wants it.
+//! The time base of histories: `CLOCK_MONOTONIC` in nanoseconds.
 //!
-//! An `Instant` is the same clock without a face. Its reading is told by one anchor taken at the start: reading both
-//! clocks each time would add whatever the scheduler does between the two, and put events out of order.
+//! `Instant` uses the same clock but hides its value. It is converted through a single anchor, because reading both
+//! clocks for each conversion would add scheduling noise and could reorder events.
 
 use judge::history::Nanos;
 use std::{sync::OnceLock, time::Instant};
 
-/// Now.
 pub(crate) fn now() -> Nanos {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::Monotonic);
     time.tv_sec * 1_000_000_000 + time.tv_nsec
 }
 
-/// The moment of an `Instant`.
+/// Converts an `Instant` to history time.
 pub(crate) fn at(instant: Instant) -> Nanos {
     static ANCHOR: OnceLock<(Instant, Nanos)> = OnceLock::new();
     let (anchor, nanos) = *ANCHOR.get_or_init(anchor);
@@ -23,7 +22,7 @@ pub(crate) fn at(instant: Instant) -> Nanos {
     }
 }
 
-/// One moment on both faces, as tightly as a hundred tries give it.
+/// Reads both clocks at the same moment, keeping the tightest of 100 attempts.
 fn anchor() -> (Instant, Nanos) {
     let tries = (0..100).map(|_| {
         let before = now();
@@ -41,9 +40,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_faces_show_the_same_time_in_the_same_order() {
+    fn converted_instants_match_the_clock_and_keep_their_order() {
         let (before, instant, after) = (now(), Instant::now(), now());
-        // The anchor's own width is far below this.
+        // The anchor's error is far below this.
         let slack = 1_000_000;
         assert!((before - slack..=after + slack).contains(&at(instant)));
         let later = Instant::now();

@@ -1,9 +1,8 @@
-//! A real cluster on this machine: three `rushroom node` processes on loopback, started, killed, paused and restarted.
+//! A local cluster of three `rushroom node` processes on loopback, which can be killed, paused and restarted.
 //!
-//! Every process is known by its pid and ends with us: by `Drop` when we end in order, by the kernel (the node's
-//! `--die-with`) when we don't. Ports are picked below the ephemeral range, so that a node that restarts finds its own
-//! ports free and not in the hands of some outgoing connection. Each node's output goes to its own log, kept for good:
-//! a panic in it fails a run.
+//! No node outlives the harness: `Drop` kills them, and `--die-with` covers a crash. Ports are below the ephemeral
+//! range, so that an outgoing connection cannot take a node's port during a restart. Each node's output is appended to
+//! its own log file, and a panic there fails the run.
 
 use anyhow::{Context as _, Result, bail, ensure};
 use client::{Api, ApiOptions, Dice};
@@ -16,111 +15,108 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Nodes of a cluster under test: (id, zone, region).
+/// The initial members: (id, zone, region).
 const NODES: [(u64, &str, &str); 3] = [(1, "a", "seoul"), (2, "b", "seoul"), (3, "c", "tokyo")];
-/// Ports are looked for here: below what the kernel gives to outgoing connections.
+/// Port range, below the kernel's ephemeral ports.
 const PORTS: (u64, u64) = (12_000, 30_000);
 
-/// A node in another region than `id`'s.
+/// A node in a different region than node `id`.
 pub(crate) fn far_from(id: u64) -> u64 {
     let region = |id| NODES.iter().find(|node| node.0 == id).map(|node| node.2);
     let far = NODES.iter().find(|node| Some(node.2) != region(id));
     far.map_or(id, |node| node.0)
 }
 
-/// What a cluster is made of.
+/// How to set up a cluster.
 pub(crate) struct Options {
-    /// Data, settings and logs.
+    /// Directory for the nodes' data, configuration and logs.
     pub(crate) dir: PathBuf,
     pub(crate) shards: u32,
-    /// Nodes talk TLS, by an authority of this run.
+    /// Whether nodes use mutual TLS, with a CA created for this run.
     pub(crate) tls: bool,
-    /// Of ports and secrets.
+    /// Seeds the ports and the cluster secret.
     pub(crate) seed: u64,
-    /// A node that others reach by another port than the one that it listens on.
-    pub(crate) front: Option<(u64, u16)>,
-    /// More settings, for each node.
-    pub(crate) more: String,
+    /// A node that advertises a proxy's port instead of its own gRPC port: (node, port).
+    pub(crate) proxy_port: Option<(u64, u16)>,
+    /// TOML appended to each node's configuration.
+    pub(crate) extra_config: String,
 }
 
 struct Node {
     id: u64,
     http: String,
     grpc: String,
-    settings: PathBuf,
+    config_path: PathBuf,
     log: PathBuf,
     child: Option<Child>,
 }
 
-/// Three nodes, alive or not.
+/// The nodes of a local cluster, running or stopped.
 pub(crate) struct Cluster {
     binary: PathBuf,
     nodes: Vec<Node>,
 }
 
 impl Cluster {
-    /// Writes the settings and starts all nodes; they aren't ready yet.
+    /// Writes the configuration and starts all nodes, without waiting for readiness.
     pub(crate) fn start(binary: &Path, options: &Options) -> Result<Cluster> {
-        // Ports must differ between two harnesses on one machine; the seed alone would make them collide.
-        let mut dice = Dice::new(options.seed ^ (u64::from(std::process::id()) << 32));
-        let ports: Vec<[u16; 4]> = NODES
-            .iter()
-            .map(|_| Ok([tcp(&mut dice)?, tcp(&mut dice)?, udp(&mut dice)?, udp(&mut dice)?]))
-            .collect::<Result<_>>()?;
+        // Mix in the process id, so that two harnesses with the same seed pick different ports.
+        let mut rng = Dice::new(options.seed ^ (u64::from(std::process::id()) << 32));
+        let ports: Vec<[u16; 4]> = NODES.iter().map(|_| node_ports(&mut rng)).collect::<Result<_>>()?;
         let secret: String = (0..4).fold(String::new(), |mut text, _| {
-            let _ = write!(text, "{:016x}", dice.roll());
+            let _ = write!(text, "{:016x}", rng.roll());
             text
         });
-        let mut founders = String::new();
+        let mut members = String::new();
         for ((id, zone, region), [http, grpc, _, trunk]) in NODES.iter().zip(&ports) {
             let grpc = options
-                .front
-                .filter(|front| front.0 == *id)
-                .map_or(*grpc, |front| front.1);
+                .proxy_port
+                .filter(|proxy| proxy.0 == *id)
+                .map_or(*grpc, |proxy| proxy.1);
             let _ = writeln!(
-                founders,
+                members,
                 "  \"id={id} zone={zone} region={region} grpc=127.0.0.1:{grpc} http=http://127.0.0.1:{http} trunk=127.0.0.1:{trunk}\","
             );
         }
-        let papers = options.dir.join("tls");
+        let tls_dir = options.dir.join("tls");
         if options.tls {
-            issue(binary, &papers)?;
+            issue_certificates(binary, &tls_dir)?;
         }
         let mut cluster = Cluster {
             binary: binary.into(),
             nodes: Vec::new(),
         };
         for ((id, zone, region), [http, grpc, media, trunk]) in NODES.iter().zip(&ports) {
-            let home = options.dir.join(format!("node{id}"));
-            // A run starts from nothing: what an earlier one left here has other addresses in its map.
-            if home.join("node.toml").exists() {
-                std::fs::remove_dir_all(&home)?;
+            let node_dir = options.dir.join(format!("node{id}"));
+            // Data from an earlier run has other addresses in its cluster map.
+            if node_dir.join("node.toml").exists() {
+                std::fs::remove_dir_all(&node_dir)?;
             }
-            std::fs::create_dir_all(&home)?;
-            let data = toml::Value::String(home.join("data").display().to_string());
+            std::fs::create_dir_all(&node_dir)?;
+            let data = toml::Value::String(node_dir.join("data").display().to_string());
             let text = format!(
                 "[node]\nid = {id}\nzone = \"{zone}\"\nregion = \"{region}\"\ndir = {data}\n\n\
                  [http]\nlisten = \"127.0.0.1:{http}\"\n\n[grpc]\nlisten = \"127.0.0.1:{grpc}\"\n\n\
                  [media]\nip = \"127.0.0.1\"\nudp_port = {media}\ntrunk_port = {trunk}\n\n\
-                 [cluster]\nshards = {}\nsecret = \"{secret}\"\nfounders = [\n{founders}]\n\n\
+                 [cluster]\nshards = {}\nsecret = \"{secret}\"\nfounders = [\n{members}]\n\n\
                  [auth]\nguest_sellers = true\n\n[demo]\nenabled = true\n",
                 options.shards
             );
-            let text = text + &options.more;
+            let text = text + &options.extra_config;
             let text = if options.tls {
-                text + &tls_settings(&papers, *id)
+                text + &tls_config(&tls_dir, *id)
             } else {
                 text
             };
-            let settings = home.join("node.toml");
-            std::fs::write(&settings, text)?;
-            let (http, log) = (format!("http://127.0.0.1:{http}"), home.join("node.log"));
+            let config_path = node_dir.join("node.toml");
+            std::fs::write(&config_path, text)?;
+            let (http, log) = (format!("http://127.0.0.1:{http}"), node_dir.join("node.log"));
             let grpc = format!("127.0.0.1:{grpc}");
             cluster.nodes.push(Node {
                 id: *id,
                 http,
                 grpc,
-                settings,
+                config_path,
                 log,
                 child: None,
             });
@@ -131,48 +127,51 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Starts one more node, in a zone of its own, which joins by the first.
+    /// Starts an additional node in a new zone. It joins through the first node.
     pub(crate) fn join(&mut self, id: u64) -> Result<()> {
-        let mut dice = Dice::new(id ^ (u64::from(std::process::id()) << 32));
-        let ports = [tcp(&mut dice)?, tcp(&mut dice)?, udp(&mut dice)?, udp(&mut dice)?];
-        let first = self.nodes.first().context("there is no node to join by")?;
-        let home = first.settings.parent().and_then(Path::parent).context("no folder")?;
-        let home = home.join(format!("node{id}"));
-        std::fs::create_dir_all(&home)?;
-        let like = std::fs::read_to_string(&first.settings)?.parse()?;
-        let text = joining(like, id, &home, ports, &first.grpc)?;
+        let mut rng = Dice::new(id ^ (u64::from(std::process::id()) << 32));
+        let ports = node_ports(&mut rng)?;
+        let first = self.nodes.first().context("there is no node to join through")?;
+        let node_dir = first
+            .config_path
+            .parent()
+            .and_then(Path::parent)
+            .context("the first node has no parent directory")?;
+        let node_dir = node_dir.join(format!("node{id}"));
+        std::fs::create_dir_all(&node_dir)?;
+        let template = std::fs::read_to_string(&first.config_path)?.parse()?;
+        let text = joiner_config(template, id, &node_dir, ports, &first.grpc)?;
         let node = Node {
             id,
             http: format!("http://127.0.0.1:{}", ports[0]),
             grpc: format!("127.0.0.1:{}", ports[1]),
-            settings: home.join("node.toml"),
-            log: home.join("node.log"),
+            config_path: node_dir.join("node.toml"),
+            log: node_dir.join("node.log"),
             child: None,
         };
-        std::fs::write(&node.settings, text)?;
+        std::fs::write(&node.config_path, text)?;
         self.nodes.push(node);
         self.spawn(id)
     }
 
-    /// From now on nodes are started with this build.
+    /// Sets the binary for subsequent starts.
     pub(crate) fn use_binary(&mut self, binary: &Path) {
         self.binary = binary.into();
     }
 
-    /// What nodes are started with.
     pub(crate) fn binary(&self) -> &Path {
         &self.binary
     }
 
-    /// A node's address for other nodes and operators.
+    /// A node's gRPC address, for other nodes and the admin CLI.
     pub(crate) fn grpc(&mut self, id: u64) -> Result<String> {
         Ok(self.node(id)?.grpc.clone())
     }
 
-    /// Where a node's settings and log are.
+    /// The paths of a node's configuration and log.
     pub(crate) fn files(&mut self, id: u64) -> Result<(PathBuf, PathBuf)> {
         let node = self.node(id)?;
-        Ok((node.settings.clone(), node.log.clone()))
+        Ok((node.config_path.clone(), node.log.clone()))
     }
 
     /// Base URLs, in order of id.
@@ -180,13 +179,13 @@ impl Cluster {
         self.nodes.iter().map(|node| node.http.clone()).collect()
     }
 
-    /// Processes of the nodes that run, in order of id.
+    /// Process ids of the running nodes, in order of node id.
     pub(crate) fn pids(&self) -> Vec<u32> {
         let children = self.nodes.iter().filter_map(|node| node.child.as_ref());
         children.map(Child::id).collect()
     }
 
-    /// A client of all nodes.
+    /// An API client for all nodes, with `attempt` as the timeout of each request.
     pub(crate) fn api(&self, attempt: Duration, seed: u64) -> Result<Api> {
         Ok(Api::new(ApiOptions {
             nodes: self.urls(),
@@ -200,15 +199,15 @@ impl Cluster {
         self.nodes.iter_mut().find(|node| node.id == id).context("no such node")
     }
 
-    /// Starts a node that isn't running. From the main thread only: the kernel ties the child to the thread that made it.
+    /// Starts a stopped node. Call it on the main thread: the parent-death signal is tied to the spawning thread.
     pub(crate) fn spawn(&mut self, id: u64) -> Result<()> {
         let binary = self.binary.clone();
         let node = self.node(id)?;
-        ensure!(node.child.is_none(), "node {id} runs already");
+        ensure!(node.child.is_none(), "node {id} is already running");
         let log = std::fs::OpenOptions::new().create(true).append(true).open(&node.log)?;
         let child = Command::new(&binary)
             .args(["node", "--config"])
-            .arg(&node.settings)
+            .arg(&node.config_path)
             .args(["--die-with", &std::process::id().to_string()])
             .env_remove("RUSHROOM_BIN")
             .env("RUST_BACKTRACE", "1")
@@ -221,43 +220,43 @@ impl Cluster {
         Ok(())
     }
 
-    /// Ends a node as a power cut of its process would: no goodbye. Gives the moment just before.
+    /// Kills a node with SIGKILL and reaps it.
     pub(crate) fn kill(&mut self, id: u64) -> Result<()> {
         let child = self.node(id)?.child.take();
         let Some(mut child) = child else {
-            bail!("node {id} doesn't run")
+            bail!("node {id} is not running")
         };
         child.kill()?;
         child.wait()?;
         Ok(())
     }
 
-    /// Ends a node as an operator would: SIGTERM, and it hands over what it leads. Waits for its end.
+    /// Stops a node gracefully with SIGTERM, and waits for a successful exit.
     pub(crate) async fn stop(&mut self, id: u64, within: Duration) -> Result<()> {
-        let child = self.node(id)?.child.as_mut().context("the node doesn't run")?;
-        let pid = Pid::from_raw(i32::try_from(child.id())?).context("a pid")?;
+        let child = self.node(id)?.child.as_mut().context("the node is not running")?;
+        let pid = Pid::from_raw(i32::try_from(child.id())?).context("invalid process id")?;
         kill_process(pid, Signal::TERM)?;
         let status = self.ended(id, within).await?;
-        ensure!(status.success(), "node {id} was told to stop, and said {status}");
+        ensure!(status.success(), "node {id} did not stop cleanly: {status}");
         Ok(())
     }
 
-    /// Waits for the end of a node that ends by itself.
+    /// Waits for a node to exit.
     pub(crate) async fn ended(&mut self, id: u64, within: Duration) -> Result<std::process::ExitStatus> {
         let until = Instant::now() + within;
         let node = self.node(id)?;
-        let child = node.child.as_mut().context("the node doesn't run")?;
+        let child = node.child.as_mut().context("the node is not running")?;
         loop {
             if let Some(status) = child.try_wait()? {
                 node.child = None;
                 return Ok(status);
             }
-            ensure!(Instant::now() < until, "node {id} hasn't ended after {within:?}");
+            ensure!(Instant::now() < until, "node {id} has not exited after {within:?}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
 
-    /// Notices that a node has ended by itself, so that it can be started again.
+    /// Reaps a node that has exited, so that it can be started again.
     pub(crate) fn forget_ended(&mut self, id: u64) -> Result<()> {
         let node = self.node(id)?;
         let ended = node.child.as_mut().map(Child::try_wait).transpose()?.flatten();
@@ -267,29 +266,29 @@ impl Cluster {
         Ok(())
     }
 
-    /// Freezes a node, or lets it go on.
+    /// Pauses a node with SIGSTOP, or resumes it with SIGCONT.
     pub(crate) fn freeze(&mut self, id: u64, frozen: bool) -> Result<()> {
-        let child = self.node(id)?.child.as_ref().context("the node doesn't run")?;
-        let pid = Pid::from_raw(i32::try_from(child.id())?).context("a pid")?;
+        let child = self.node(id)?.child.as_ref().context("the node is not running")?;
+        let pid = Pid::from_raw(i32::try_from(child.id())?).context("invalid process id")?;
         kill_process(pid, if frozen { Signal::STOP } else { Signal::CONT })?;
         Ok(())
     }
 
-    /// Waits until a node says that it is ready.
+    /// Waits until a node reports that it is ready.
     pub(crate) async fn ready(&mut self, id: u64, api: &Api, within: Duration) -> Result<()> {
         let until = Instant::now() + within;
-        let place = self
+        let index = self
             .nodes
             .iter()
             .position(|node| node.id == id)
             .context("no such node")?;
         loop {
-            if api.ready(place).await {
+            if api.ready(index).await {
                 return Ok(());
             }
             let node = self.node(id)?;
             if let Some(status) = node.child.as_mut().map(Child::try_wait).transpose()?.flatten() {
-                bail!("node {id} ended by itself: {status}; see {}", node.log.display());
+                bail!("node {id} exited unexpectedly: {status}; see {}", node.log.display());
             }
             ensure!(
                 Instant::now() < until,
@@ -300,7 +299,7 @@ impl Cluster {
         }
     }
 
-    /// Waits for all nodes.
+    /// Waits until the three initial members are ready.
     pub(crate) async fn all_ready(&mut self, api: &Api) -> Result<()> {
         for id in 1..=3 {
             self.ready(id, api, Duration::from_secs(30)).await?;
@@ -308,7 +307,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Lines of the nodes' logs that tell of a panic.
+    /// Panic messages in the nodes' logs.
     pub(crate) fn panics(&self) -> Vec<String> {
         let mut found = Vec::new();
         for node in &self.nodes {
@@ -329,48 +328,54 @@ impl Drop for Cluster {
     }
 }
 
-/// Settings like a founder's, of a node that joins `by` another.
-fn joining(
-    mut like: toml::Table,
+/// Derives a joining node's configuration from that of an initial member.
+fn joiner_config(
+    mut template: toml::Table,
     id: u64,
-    home: &Path,
+    node_dir: &Path,
     [http, grpc, media, trunk]: [u16; 4],
-    by: &str,
+    seed_node: &str,
 ) -> Result<String> {
     let string = |text: String| toml::Value::String(text);
     let sections = [
         ("node", "id", toml::Value::Integer(id.cast_signed())),
         ("node", "zone", string(format!("z{id}"))),
-        ("node", "dir", string(home.join("data").display().to_string())),
+        ("node", "dir", string(node_dir.join("data").display().to_string())),
         ("http", "listen", string(format!("127.0.0.1:{http}"))),
         ("grpc", "listen", string(format!("127.0.0.1:{grpc}"))),
         ("media", "udp_port", toml::Value::Integer(media.into())),
         ("media", "trunk_port", toml::Value::Integer(trunk.into())),
-        ("cluster", "join", string(by.to_owned())),
+        ("cluster", "join", string(seed_node.to_owned())),
     ];
     for (section, key, value) in sections {
-        let table = like.get_mut(section).and_then(toml::Value::as_table_mut);
+        let table = template.get_mut(section).and_then(toml::Value::as_table_mut);
         table.context("a section is missing")?.insert(key.into(), value);
     }
-    if let Some(cluster) = like.get_mut("cluster").and_then(toml::Value::as_table_mut) {
+    if let Some(cluster) = template.get_mut("cluster").and_then(toml::Value::as_table_mut) {
         cluster.remove("founders");
         cluster.remove("shards");
     }
-    Ok(like.to_string())
+    Ok(template.to_string())
 }
 
-/// A TCP port that is free now, and that no outgoing connection will take.
-pub(crate) fn tcp(dice: &mut Dice) -> Result<u16> {
-    pick(dice, |port| TcpListener::bind(("127.0.0.1", port)).is_ok())
+/// Free ports for one node: HTTP, gRPC, media and trunk.
+fn node_ports(rng: &mut Dice) -> Result<[u16; 4]> {
+    let (http, grpc) = (free_tcp_port(rng)?, free_tcp_port(rng)?);
+    Ok([http, grpc, free_udp_port(rng)?, free_udp_port(rng)?])
 }
 
-fn udp(dice: &mut Dice) -> Result<u16> {
-    pick(dice, |port| UdpSocket::bind(("127.0.0.1", port)).is_ok())
+/// A free TCP port below the ephemeral range.
+pub(crate) fn free_tcp_port(rng: &mut Dice) -> Result<u16> {
+    pick_port(rng, |port| TcpListener::bind(("127.0.0.1", port)).is_ok())
 }
 
-fn pick(dice: &mut Dice, free: impl Fn(u16) -> bool) -> Result<u16> {
+fn free_udp_port(rng: &mut Dice) -> Result<u16> {
+    pick_port(rng, |port| UdpSocket::bind(("127.0.0.1", port)).is_ok())
+}
+
+fn pick_port(rng: &mut Dice, free: impl Fn(u16) -> bool) -> Result<u16> {
     for _ in 0..200 {
-        let port = u16::try_from(dice.between(PORTS.0, PORTS.1))?;
+        let port = u16::try_from(rng.between(PORTS.0, PORTS.1))?;
         if free(port) {
             return Ok(port);
         }
@@ -378,7 +383,7 @@ fn pick(dice: &mut Dice, free: impl Fn(u16) -> bool) -> Result<u16> {
     bail!("no free port in {PORTS:?}")
 }
 
-/// The binary under test: `RUSHROOM_BIN`, or built now; cargo says where it put it.
+/// The binary under test: `RUSHROOM_BIN` if set, otherwise a fresh release build.
 pub(crate) fn binary() -> Result<PathBuf> {
     if let Some(path) = std::env::var_os("RUSHROOM_BIN") {
         return Ok(path.into());
@@ -397,7 +402,7 @@ pub(crate) fn binary() -> Result<PathBuf> {
         .stderr(Stdio::inherit())
         .output()
         .context("running cargo")?;
-    ensure!(out.status.success(), "the node doesn't build");
+    ensure!(out.status.success(), "building the node failed");
     let text = String::from_utf8_lossy(&out.stdout);
     let path = text.lines().rev().find_map(|line| {
         let message: serde_json::Value = serde_json::from_str(line).ok()?;
@@ -407,14 +412,14 @@ pub(crate) fn binary() -> Result<PathBuf> {
     path.context("cargo named no executable")
 }
 
-/// Makes an authority and the nodes' certificates, as an operator does.
-fn issue(binary: &Path, papers: &Path) -> Result<()> {
+/// Creates a CA and node certificates with the `rushroom` CLI.
+fn issue_certificates(binary: &Path, tls_dir: &Path) -> Result<()> {
     let make = |args: &[&str]| -> Result<()> {
         let made = Command::new(binary)
             .arg("node")
             .args(args)
             .arg("--out")
-            .arg(papers)
+            .arg(tls_dir)
             .output();
         let made = made.with_context(|| format!("starting {}", binary.display()))?;
         ensure!(
@@ -424,19 +429,19 @@ fn issue(binary: &Path, papers: &Path) -> Result<()> {
         );
         Ok(())
     };
-    if papers.exists() {
-        std::fs::remove_dir_all(papers)?;
+    if tls_dir.exists() {
+        std::fs::remove_dir_all(tls_dir)?;
     }
     make(&["init-ca"])?;
-    let ca = papers.display().to_string();
+    let ca = tls_dir.display().to_string();
     for (id, ..) in NODES {
         make(&["cert", "--ca", &ca, "--node", &id.to_string()])?;
     }
     Ok(())
 }
 
-fn tls_settings(papers: &Path, id: u64) -> String {
-    let file = |name: String| toml::Value::String(papers.join(name).display().to_string());
+fn tls_config(tls_dir: &Path, id: u64) -> String {
+    let file = |name: String| toml::Value::String(tls_dir.join(name).display().to_string());
     let (ca, cert, key) = (
         file("ca.crt".into()),
         file(format!("node-{id}.crt")),

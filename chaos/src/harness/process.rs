@@ -1,7 +1,7 @@
-//! Programs that a bench runs beside itself: tied to us, spoken with by words on a line.
+//! Child processes of a benchmark, controlled by a line protocol on stdin and stdout.
 //!
-//! Ending them is never left to chance: by `Drop` when we end in order, by the kernel when we don't. Start them from the
-//! main thread only, as the kernel ties a child to the *thread* that made it.
+//! No child outlives the harness: `Drop` kills it, and the parent-death signal covers a crash. Start children on the
+//! main thread, because the kernel ties that signal to the spawning thread.
 
 use anyhow::{Context as _, Result, bail};
 use std::{ffi::OsStr, process::Stdio, time::Duration};
@@ -10,8 +10,8 @@ use tokio::{
     process::{Child, ChildStdin, ChildStdout, Command},
 };
 
-/// A program that the kernel ends when we are gone, where `setpriv` (util-linux) is there; by `Drop` anyway.
-pub(crate) fn tied(program: impl AsRef<OsStr>) -> Command {
+/// A command whose process is killed on drop and, if `setpriv` (util-linux) is installed, when this process dies.
+pub(crate) fn supervised_command(program: impl AsRef<OsStr>) -> Command {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let has_setpriv = std::env::split_paths(&path).any(|dir| dir.join("setpriv").is_file());
     let mut command = if has_setpriv {
@@ -25,50 +25,50 @@ pub(crate) fn tied(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// A program that talks: one line, one thing said.
-pub(crate) struct Talker {
+/// A child process that exchanges one message per line.
+pub(crate) struct LineProcess {
     pub(crate) child: Child,
     stdin: Option<ChildStdin>,
     lines: Lines<BufReader<ChildStdout>>,
 }
 
-impl Talker {
-    /// Starts it; it hears us only if its standard input was made a pipe.
-    pub(crate) fn start(mut command: Command) -> Result<Talker> {
+impl LineProcess {
+    /// Spawns `command`. Its stdin must be piped for `send` to work.
+    pub(crate) fn start(mut command: Command) -> Result<LineProcess> {
         let name = format!("{:?}", command.as_std().get_program());
         let mut child = command.stdout(Stdio::piped()).spawn().context(name)?;
-        let lines = BufReader::new(child.stdout.take().context("no output")?).lines();
+        let lines = BufReader::new(child.stdout.take().context("the child has no stdout")?).lines();
         let stdin = child.stdin.take();
-        Ok(Talker { child, stdin, lines })
+        Ok(LineProcess { child, stdin, lines })
     }
 
     pub(crate) fn pid(&self) -> Result<u32> {
-        self.child.id().context("a program ended at once")
+        self.child.id().context("the child process has already exited")
     }
 
-    /// Its next line.
-    pub(crate) async fn line(&mut self, within: Duration) -> Result<String> {
-        let line = tokio::time::timeout(within, self.lines.next_line()).await;
-        let line = line.with_context(|| format!("a program said nothing for {within:?}"))??;
-        line.context("a program ended without a word")
+    /// Reads the next line.
+    pub(crate) async fn line(&mut self, timeout: Duration) -> Result<String> {
+        let line = tokio::time::timeout(timeout, self.lines.next_line()).await;
+        let line = line.with_context(|| format!("the child process printed nothing for {timeout:?}"))??;
+        line.context("the child process exited without output")
     }
 
-    /// Its next line must be `word`.
-    pub(crate) async fn expect(&mut self, word: &str, within: Duration) -> Result<()> {
+    /// Reads the next line and fails unless it equals `expected`.
+    pub(crate) async fn expect(&mut self, expected: &str, timeout: Duration) -> Result<()> {
         match self
-            .line(within)
+            .line(timeout)
             .await
-            .with_context(|| format!("waiting for `{word}`"))?
+            .with_context(|| format!("waiting for `{expected}`"))?
         {
-            line if line == word => Ok(()),
-            line => bail!("`{word}` was expected, not `{line}`"),
+            line if line == expected => Ok(()),
+            line => bail!("`{expected}` was expected, not `{line}`"),
         }
     }
 
-    /// Says a word to it.
-    pub(crate) async fn say(&mut self, word: &str) -> Result<()> {
+    /// Writes a line to the child's stdin.
+    pub(crate) async fn send(&mut self, line: &str) -> Result<()> {
         use tokio::io::AsyncWriteExt as _;
-        let stdin = self.stdin.as_mut().context("it doesn't listen")?;
-        Ok(stdin.write_all(format!("{word}\n").as_bytes()).await?)
+        let stdin = self.stdin.as_mut().context("the child's stdin is not piped")?;
+        Ok(stdin.write_all(format!("{line}\n").as_bytes()).await?)
     }
 }

@@ -1,9 +1,8 @@
-//! What processes use, as the kernel counts it: CPU seconds and resident memory of ours, and how busy the machine is
-//! with everything else.
+//! CPU time and resident memory of processes, and the machine's background load, read from `/proc`.
 //!
-//! Rates on a shared machine lie, CPU per operation lies less: so each figure that is compared comes with both, and with
-//! `others`, the share of the machine that neither servers nor clients of the run used while it was measured. Children
-//! that a process has left behind are not counted: none of the measured ones has any.
+//! Throughput on a shared machine is noisy, and CPU time per operation is less so. Comparisons therefore report both,
+//! along with the share of the machine that unrelated processes used. Children of a measured process are not counted;
+//! none of them has any.
 
 use anyhow::{Context as _, Result};
 use parking_lot::Mutex;
@@ -15,44 +14,44 @@ use std::{
 };
 use tokio::task::JoinHandle;
 
-/// A moment's counters of some processes and of the machine.
-pub(crate) struct Usage {
+/// A snapshot of the CPU counters of some process groups and of the machine.
+pub(crate) struct CpuSnapshot {
     at: Instant,
-    /// Ticks of each group of processes.
+    /// Clock ticks used by each group.
     groups: Vec<u64>,
-    /// Ticks that the machine was busy, all cores.
+    /// Non-idle ticks of all cores.
     busy: u64,
 }
 
-/// What happened between two moments.
-pub(crate) struct Spent {
+/// CPU time used between two snapshots.
+pub(crate) struct CpuTime {
     /// CPU seconds of each group, in the order given.
     pub(crate) groups: Vec<f64>,
-    /// Wall time between.
+    /// Elapsed wall time.
     pub(crate) seconds: f64,
     /// CPU seconds of everything else on this machine.
     pub(crate) others: f64,
 }
 
-impl Usage {
-    /// Now, of groups of processes (servers, clients).
-    pub(crate) fn now(groups: &[&[u32]]) -> Result<Usage> {
+impl CpuSnapshot {
+    /// Takes a snapshot. Each group is a list of process ids, such as the servers or the clients.
+    pub(crate) fn now(groups: &[&[u32]]) -> Result<CpuSnapshot> {
         let sum = |pids: &&[u32]| pids.iter().map(|pid| ticks(*pid)).sum::<Result<u64>>();
-        Ok(Usage {
+        Ok(CpuSnapshot {
             at: Instant::now(),
             groups: groups.iter().map(sum).collect::<Result<_>>()?,
             busy: busy()?,
         })
     }
 
-    /// Since then, of the same groups.
-    pub(crate) fn since(&self, groups: &[&[u32]]) -> Result<Spent> {
-        let now = Usage::now(groups)?;
+    /// The usage since this snapshot. `groups` must be the same.
+    pub(crate) fn since(&self, groups: &[&[u32]]) -> Result<CpuTime> {
+        let now = CpuSnapshot::now(groups)?;
         let per_s = rustix::param::clock_ticks_per_second() as f64;
         let each = now.groups.iter().zip(&self.groups);
         let groups: Vec<f64> = each.map(|(a, b)| a.saturating_sub(*b) as f64 / per_s).collect();
         let busy = now.busy.saturating_sub(self.busy) as f64 / per_s;
-        Ok(Spent {
+        Ok(CpuTime {
             others: (busy - groups.iter().sum::<f64>()).max(0.0),
             groups,
             seconds: (now.at - self.at).as_secs_f64(),
@@ -60,75 +59,72 @@ impl Usage {
     }
 }
 
-/// What groups of processes use between two moments that are still to come.
-pub(crate) async fn between(groups: &[&[u32]], from: Instant, until: Instant) -> Result<Spent> {
+/// Waits for the interval from `from` to `until`, and returns the usage during it.
+pub(crate) async fn between(groups: &[&[u32]], from: Instant, until: Instant) -> Result<CpuTime> {
     tokio::time::sleep_until(from.into()).await;
-    let before = Usage::now(groups)?;
+    let before = CpuSnapshot::now(groups)?;
     tokio::time::sleep_until(until.into()).await;
     before.since(groups)
 }
 
-/// A second is calm while the host takes less than so much of our cores, percent.
-const CALM: f64 = 2.0;
+/// Steal time, as a percentage of our cores, below which a second counts as undisturbed.
+const MAX_STEAL_PERCENT: f64 = 2.0;
 
-/// Whether a second was calm, by what the host took in each. What piled up in one is still felt in the next.
-pub(crate) fn is_calm(taken: &[f64], second: usize) -> bool {
-    (second.saturating_sub(1)..=second).all(|s| taken.get(s).is_some_and(|t| *t < CALM))
+/// Whether steal time was low in `second` and the one before, whose backlog carries over.
+pub(crate) fn is_undisturbed(steal_percent: &[f64], second: usize) -> bool {
+    (second.saturating_sub(1)..=second).all(|s| steal_percent.get(s).is_some_and(|t| *t < MAX_STEAL_PERCENT))
 }
 
-/// What the host gives to other machines, second by second: whoever waits for a core then waits for nothing of ours.
-pub(crate) struct Host(JoinHandle<()>, Arc<Mutex<Vec<f64>>>);
+/// Samples hypervisor steal time every second, to identify latency that the system under test did not cause.
+pub(crate) struct StealMonitor(JoinHandle<()>, Arc<Mutex<Vec<f64>>>);
 
-impl Host {
-    /// Looks from now on.
-    pub(crate) fn watch() -> Host {
+impl StealMonitor {
+    pub(crate) fn start() -> StealMonitor {
         let seconds = Arc::new(Mutex::new(Vec::new()));
-        let noted = seconds.clone();
-        let watches = tokio::spawn(async move {
+        let samples = seconds.clone();
+        let task = tokio::spawn(async move {
             let per_s = rustix::param::clock_ticks_per_second() as f64;
-            let mut turns = tokio::time::interval(Duration::from_secs(1));
-            turns.tick().await;
+            let mut ticker = tokio::time::interval(Duration::from_secs(1));
+            ticker.tick().await;
             while let Ok(before) = stolen() {
-                turns.tick().await;
-                let taken = stolen().unwrap_or(before).saturating_sub(before);
-                noted.lock().push(100.0 * taken as f64 / (per_s * cores()));
+                ticker.tick().await;
+                let steal_ticks = stolen().unwrap_or(before).saturating_sub(before);
+                samples.lock().push(100.0 * steal_ticks as f64 / (per_s * cores()));
             }
         });
-        Host(watches, seconds)
+        StealMonitor(task, seconds)
     }
 
-    /// What it took in each second since then, percent of our cores.
-    pub(crate) fn taken(&self) -> Vec<f64> {
+    /// Steal time in each second so far, as a percentage of our cores.
+    pub(crate) fn steal_percent(&self) -> Vec<f64> {
         self.1.lock().clone()
     }
 }
 
-impl Drop for Host {
+impl Drop for StealMonitor {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
-impl Spent {
-    /// The rest's use, percent of the whole machine.
+impl CpuTime {
+    /// CPU use of unrelated processes, as a percentage of the machine.
     pub(crate) fn others_percent(&self) -> f64 {
         round1(100.0 * self.others / (self.seconds * cores()))
     }
 }
 
-/// Cores of this machine.
 pub(crate) fn cores() -> f64 {
     std::thread::available_parallelism().map_or(1.0, |cores| cores.get() as f64)
 }
 
-/// How busy the machine is by itself, percent of all cores: looked at for a second, before a run begins.
+/// Measures the machine's CPU use for one second, as a percentage of all cores. Call it before a run.
 pub(crate) async fn busy_percent() -> Result<f64> {
-    let before = Usage::now(&[])?;
+    let before = CpuSnapshot::now(&[])?;
     tokio::time::sleep(Duration::from_secs(1)).await;
     Ok(before.since(&[])?.others_percent())
 }
 
-/// Resident memory of a process, MiB.
 pub(crate) fn rss_mib(pid: u32) -> Result<f64> {
     let text = fs::read_to_string(format!("/proc/{pid}/status"))?;
     let kib = text.lines().find_map(|line| {
@@ -141,13 +137,13 @@ pub(crate) fn rss_mib(pid: u32) -> Result<f64> {
     Ok(round1(kib.context("no VmRSS")? / 1024.0))
 }
 
-/// CPU seconds of each thread of a process so far, by the thread's name; threads of one name together.
+/// CPU seconds that a process has used so far, summed by thread name.
 pub(crate) fn threads(pid: u32) -> Result<BTreeMap<String, f64>> {
     let per_s = rustix::param::clock_ticks_per_second() as f64;
     let mut spent = BTreeMap::new();
     for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
         let thread = thread?.path();
-        // One that ended meanwhile is left out.
+        // Skip threads that have exited meanwhile.
         let (Ok(name), Ok(stat)) = (
             fs::read_to_string(thread.join("comm")),
             fs::read_to_string(thread.join("stat")),
@@ -160,7 +156,7 @@ pub(crate) fn threads(pid: u32) -> Result<BTreeMap<String, f64>> {
     Ok(spent)
 }
 
-/// To a tenth: more digits would claim more than was measured.
+/// Rounds to one decimal, which is as precise as the measurements are.
 pub(crate) fn round1(value: f64) -> f64 {
     (value * 10.0).round() / 10.0
 }
@@ -170,7 +166,7 @@ fn ticks(pid: u32) -> Result<u64> {
     parse_ticks(&text).with_context(|| format!("/proc/{pid}/stat"))
 }
 
-/// utime and stime, fields 14 and 15. The name (field 2) may hold spaces and brackets: count from its last bracket.
+/// Sums utime and stime (fields 14 and 15). The name in field 2 may contain spaces and parentheses.
 fn parse_ticks(stat: &str) -> Option<u64> {
     let (_, rest) = stat.rsplit_once(')')?;
     let mut fields = rest.split_ascii_whitespace().skip(11);
@@ -184,7 +180,7 @@ fn busy() -> Result<u64> {
     text.lines().next().and_then(parse_busy).context("/proc/stat")
 }
 
-/// Ticks in which one of our cores was ready, and the host had it do something else.
+/// Steal ticks of the cores that this process may run on.
 fn stolen() -> Result<u64> {
     let status = fs::read_to_string("/proc/self/status")?;
     let ours = status.lines().find_map(|line| line.strip_prefix("Cpus_allowed_list:"));
@@ -192,7 +188,7 @@ fn stolen() -> Result<u64> {
     parse_stolen(&text, ours.context("/proc/self/status")?.trim()).context("/proc/stat")
 }
 
-/// The 8th fields of some cores' lines, together; `cores` as in `0-2,5`. Those that are switched off have no line.
+/// Sums the steal column (8th) over a core list such as `0-2,5`. Offline cores have no line.
 fn parse_stolen(stat: &str, cores: &str) -> Option<u64> {
     let mut stolen = 0;
     for some in cores.split(',') {
@@ -206,7 +202,7 @@ fn parse_stolen(stat: &str, cores: &str) -> Option<u64> {
     Some(stolen)
 }
 
-/// Everything of the first line but idle (4th) and waiting for a disk (5th); guests are in user time already.
+/// Sums the `cpu` line without idle (4th) and iowait (5th). Guest time is already part of user time.
 fn parse_busy(line: &str) -> Option<u64> {
     let fields = line.strip_prefix("cpu ")?.split_ascii_whitespace();
     let fields: Vec<u64> = fields.map(|field| field.parse().ok()).collect::<Option<_>>()?;
@@ -219,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_kernels_lines_are_read_as_they_are() {
+    fn parses_proc_stat_lines() {
         for (stat, ticks) in [
             (
                 "7 (etcd) S 1 7 7 0 -1 4194560 1 0 0 0 120 30 9 9 20 0 1 0 5 6 7",
@@ -240,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn the_host_takes_from_us_only_what_we_may_use() {
+    fn steal_time_counts_only_allowed_cores() {
         let stat = "cpu  0 0 0 0 0 0 0 124 0 0\ncpu0 0 0 0 0 0 0 0 4 0 0\ncpu1 0 0 0 0 0 0 0 20 0 0\ncpu10 0 0 0 0 0 0 0 100 0 0";
         for (cores, ticks) in [("0", Some(4)), ("0-3", Some(24)), ("1,10", Some(120)), ("", None)] {
             assert_eq!(parse_stolen(stat, cores), ticks, "{cores}");
@@ -248,12 +244,12 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_works_is_seen_to_work() {
+    fn a_busy_process_accumulates_cpu_time() {
         let me = [std::process::id()];
         let groups: [&[u32]; 1] = [&me];
-        let before = Usage::now(&groups).unwrap();
-        // Until the kernel has charged us two ticks, and one of them to a thread that still lives (others' tests end beside
-        // this one, and what they spent stays with the process): the counters themselves are the event that is waited for.
+        let before = CpuSnapshot::now(&groups).unwrap();
+        // Spin until the process has been charged two ticks, and a live thread at least one. Threads of other tests
+        // exit meanwhile, and their time stays with the process.
         let mut spent = before.since(&groups).unwrap();
         let living = || threads(me[0]).unwrap().values().sum::<f64>();
         while spent.groups[0] < 0.02 || living() == 0.0 {
@@ -261,7 +257,7 @@ mod tests {
         }
         assert!(spent.groups[0] >= 0.02 && spent.seconds > 0.0);
         assert!(rss_mib(me[0]).unwrap() > 0.0);
-        assert!(Usage::now(&[&[u32::MAX][..]]).is_err(), "no such process");
+        assert!(CpuSnapshot::now(&[&[u32::MAX][..]]).is_err(), "no such process");
         let threads = threads(me[0]).unwrap();
         assert!(threads.len() > 1, "{threads:?}");
     }

@@ -1,4 +1,4 @@
-//! Services of others beside a cluster, as `.ci/full DIR` has started them: frozen, killed and started again.
+//! Signals and restarts the external services that `.ci/full DIR` has started.
 
 use anyhow::{Context as _, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
@@ -8,7 +8,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-/// One of them.
+/// An external service, identified by its directory of pid files.
 #[derive(Clone)]
 pub(crate) struct Service {
     pub(crate) name: &'static str,
@@ -27,26 +27,26 @@ impl Service {
         let mut sent = 0;
         for file in files {
             let path = file?.path();
-            if path.extension().is_some_and(|ending| ending == "pid") {
+            if path.extension().is_some_and(|extension| extension == "pid") {
                 let text = fs::read_to_string(&path)?;
                 let pid = text.split(' ').next().and_then(|pid| pid.parse().ok());
                 kill_process(pid.and_then(Pid::from_raw).context("no process id")?, signal)?;
                 sent += 1;
             }
         }
-        ensure!(sent > 0, "{} doesn't run", self.name);
+        ensure!(sent > 0, "{} is not running", self.name);
         Ok(())
     }
 
-    /// Starts it again where it was; it answers then.
-    pub(crate) async fn again(&self) -> Result<()> {
+    /// Restarts the service with its existing state, and waits until it is up.
+    pub(crate) async fn restart(&self) -> Result<()> {
         let script = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("../.ci/services")
             .join(self.name);
         let (mut command, name) = (Command::new(script), self.name);
         command.arg("start").arg(&self.dir).stdout(Stdio::null());
         let status = tokio::task::spawn_blocking(move || command.status()).await??;
-        ensure!(status.success(), "{name} didn't come back");
+        ensure!(status.success(), "{name} failed to restart");
         Ok(())
     }
 }

@@ -1,20 +1,21 @@
-//! A small auction house in virtual time: what the product would write down if it were right, and what with one bug.
+//! A discrete-event model of a small auction service. It produces the history of a correct run, or of a run with one
+//! bug.
 //!
-//! Written from `rushroom-history/1` alone. One queue of steps in time; each shard has a clock that stands during faults
-//! and holds; a bid is judged when it arrives, its answer and its events travel for a few milliseconds. Clients retire on
-//! an unknown outcome and come back under another number with the same id. Viewers reconnect and resume.
+//! It is written from `docs/history-format.md` alone. Each shard has a clock that stops during faults and stalls. A bid
+//! is evaluated on arrival, and its response and events take a few milliseconds. After an unknown outcome a client
+//! retries under a new process id with the same idempotency key. Viewers reconnect and resume.
 //!
-//! `sim` runs the time and the people; `house` has the rules and the log; a plant is an `if` at the place where the bug
-//! would be.
+//! This file has the event loop, `clients` the workload, and `service` the rules and the log. Each mutant is an `if` at
+//! the place where the real bug would be.
 
 mod clients;
 mod service;
 
-use super::Plant;
+use super::Mutant;
 use client::Dice;
 use clients::{Client, Viewer};
-use judge::history::{End, Held, Inv, Med, Meta, Nanos, Nem, Record, Ret};
-use service::House;
+use judge::history::{ClockStall, Completion, End, FaultEvent, Invocation, Meta, Nanos, Record, VideoFrame};
+use service::AuctionService;
 use std::collections::BTreeMap;
 
 const MS: Nanos = 1_000_000;
@@ -23,21 +24,21 @@ const SHARDS: u32 = 4;
 const CLIENTS: u64 = 16;
 const EPS_MS: u64 = 350;
 const WINDOW: u64 = 5_000;
-const HOLD_MS: Nanos = 80;
-/// People act until here; what is left closes by itself.
-const QUIET: Nanos = 12_500 * MS;
-const OVER: Nanos = 34_000 * MS;
+const STALL_MS: Nanos = 80;
+/// Clients stop at this time, and the remaining auctions run out.
+const WORKLOAD_END: Nanos = 12_500 * MS;
+const END: Nanos = 34_000 * MS;
 
-/// What happens at a moment.
+/// A scheduled simulation event.
 enum Step {
-    /// A client thinks of something to do.
-    Think(u64),
+    /// A client starts its next operation.
+    NextOp(u64),
     /// An operation reaches the leader.
-    Arrive(Box<clients::Asked>),
-    /// An answer reaches its client.
-    Answer(Box<clients::Asked>, Box<judge::history::Ret>),
-    /// A client that never heard gives up waiting.
-    GiveUp(Box<clients::Asked>),
+    Arrive(Box<clients::Request>),
+    /// A response reaches its client.
+    Respond(Box<clients::Request>, Box<judge::history::Completion>),
+    /// A client times out.
+    Timeout(Box<clients::Request>),
     /// An event reaches a viewer's connection.
     Deliver {
         viewer: usize,
@@ -45,81 +46,81 @@ enum Step {
         seq: u64,
         snap: bool,
     },
-    /// A viewer's connection breaks, or comes back.
-    Break(usize),
-    Return(usize),
-    /// Timers.
+    /// A viewer disconnects, or connects.
+    Disconnect(usize),
+    Connect(usize),
+    /// Fires due timers.
     Tick,
-    /// A fault starts, or stops.
+    /// A fault starts, or is healed.
     Fault(u64),
     Heal(u64),
-    /// A shard's clock stands, and goes on.
-    Stand(u32),
-    GoOn(u32),
-    /// The operator pauses, or extends.
+    /// A shard's clock stalls, or resumes.
+    Stall(u32),
+    Resume(u32),
+    /// The operator opens, pauses or extends an auction.
     Operate(usize, &'static str),
-    /// Someone says a line.
-    Say(u64),
-    /// The seller goes on the air at a node, or leaves it.
-    Air(&'static str, u64),
-    /// A frame is shown.
+    /// A client sends a chat message.
+    Chat(u64),
+    /// The seller publishes to a node, or unpublishes.
+    Publish(&'static str, u64),
+    /// Viewers receive a video frame.
     Frame(u64),
-    /// A bug that needs a moment of its own.
-    Bug,
+    /// Triggers the mutants that act at a fixed time.
+    TimedMutant,
 }
 
-/// The run.
-pub(super) struct Sim {
-    plant: Plant,
-    /// The bug was planted already: most are planted once.
-    planted: bool,
-    dice: Dice,
+/// The state of one simulated run.
+pub(super) struct Model {
+    mutant: Mutant,
+    /// Whether the mutant has been triggered. Most trigger only once.
+    triggered: bool,
+    rng: Dice,
     now: Nanos,
     queue: BTreeMap<(Nanos, u64), Step>,
     queued: u64,
     records: Vec<Record>,
-    house: House,
+    service: AuctionService,
     clients: BTreeMap<u64, Client>,
     viewers: Vec<Viewer>,
     ops: u64,
     subs: u64,
-    people: u64,
+    processes: u64,
     fault: Option<u64>,
-    lines: u64,
-    /// The seller's node, and until when nothing of it is shown.
+    chat_messages: u64,
+    /// The origin node, and the time until which viewers receive no video.
     origin: u64,
-    dark: Nanos,
+    video_down_until: Nanos,
 }
 
-/// A whole run with one bug in it (or none).
-pub(super) fn simulate(seed: u64, plant: Plant) -> Vec<Record> {
-    let mut sim = Sim {
-        plant,
-        planted: false,
-        dice: Dice::new(seed),
+/// Simulates a whole run with `mutant`, and returns its history.
+pub(super) fn simulate(seed: u64, mutant: Mutant) -> Vec<Record> {
+    let mut model = Model {
+        mutant,
+        triggered: false,
+        rng: Dice::new(seed),
         now: 0,
         queue: BTreeMap::new(),
         queued: 0,
         records: Vec::new(),
-        house: House::new(AUCTIONS, SHARDS),
+        service: AuctionService::new(AUCTIONS, SHARDS),
         clients: BTreeMap::new(),
         viewers: Vec::new(),
         ops: 0,
         subs: 0,
-        people: 1_000,
+        processes: 1_000,
         fault: None,
-        lines: 0,
+        chat_messages: 0,
         origin: 1,
-        dark: 0,
+        video_down_until: 0,
     };
-    sim.records.push(Record::Meta(meta(seed)));
-    sim.schedule();
-    while let Some(((t, _), step)) = sim.queue.pop_first() {
-        sim.now = t;
-        sim.step(step);
+    model.records.push(Record::Meta(meta(seed)));
+    model.schedule();
+    while let Some(((t, _), step)) = model.queue.pop_first() {
+        model.now = t;
+        model.step(step);
     }
-    sim.dump();
-    sim.records
+    model.dump();
+    model.records
 }
 
 fn meta(seed: u64) -> Meta {
@@ -152,26 +153,26 @@ fn meta(seed: u64) -> Meta {
     }
 }
 
-impl Sim {
+impl Model {
     fn at(&mut self, t: Nanos, step: Step) {
         self.queued += 1;
         self.queue.insert((t, self.queued), step);
     }
 
-    /// Milliseconds, jittered.
+    /// A random delay in the given range of microseconds.
     fn jitter(&mut self, from_us: u64, to_us: u64) -> Nanos {
-        self.dice.between(from_us, to_us) as Nanos * 1_000
+        self.rng.between(from_us, to_us) as Nanos * 1_000
     }
 
-    /// Whether the bug goes off now: once, if its place is reached and `here` is so.
-    fn bug(&mut self, plant: Plant, here: bool) -> bool {
-        let now = self.plant == plant && !self.planted && here;
-        self.planted |= now;
+    /// Whether to inject `mutant` now: it is the active one, has not been triggered yet, and `condition` holds.
+    fn inject(&mut self, mutant: Mutant, condition: bool) -> bool {
+        let now = self.mutant == mutant && !self.triggered && condition;
+        self.triggered |= now;
         now
     }
 
     fn schedule(&mut self) {
-        let clients = if self.plant == Plant::Thin { 1 } else { CLIENTS };
+        let clients = if self.mutant == Mutant::LowCoverage { 1 } else { CLIENTS };
         for a in 0..AUCTIONS {
             self.at(a as Nanos * 20 * MS, Step::Operate(a, "open"));
             for _ in 0..3 {
@@ -180,36 +181,36 @@ impl Sim {
         }
         for _ in 0..clients {
             let p = self.client(None);
-            self.at(600 * MS, Step::Think(p));
+            self.at(600 * MS, Step::NextOp(p));
         }
-        (0..OVER / (5 * MS)).for_each(|n| self.at(n * 5 * MS, Step::Tick));
-        // Ten faults, and two holds; after 9.6 s all is calm.
+        (0..END / (5 * MS)).for_each(|n| self.at(n * 5 * MS, Step::Tick));
+        // Ten faults and two clock stalls, all over after 9.7 s.
         for n in 0..10 {
             self.at((2_000 + n as Nanos * 800) * MS, Step::Fault(n));
             self.at((2_480 + n as Nanos * 800) * MS, Step::Heal(n));
         }
         for (t, shard) in [(1_200, 1), (1_700, 2)] {
-            self.at(t * MS, Step::Stand(shard));
-            self.at((t + HOLD_MS) * MS, Step::GoOn(shard));
+            self.at(t * MS, Step::Stall(shard));
+            self.at((t + STALL_MS) * MS, Step::Resume(shard));
         }
         self.at(1_000 * MS, Step::Operate(3, "pause"));
         self.at(1_100 * MS, Step::Operate(4, "extend"));
-        (0..40).for_each(|n| self.at((700 + n * 30) * MS, Step::Say(n as u64 % 3)));
-        self.at(650 * MS, Step::Air("publish", 1));
-        self.at(8_750 * MS, Step::Air("unpublish", 0));
+        (0..40).for_each(|n| self.at((700 + n * 30) * MS, Step::Chat(n as u64 % 3)));
+        self.at(650 * MS, Step::Publish("publish", 1));
+        self.at(8_750 * MS, Step::Publish("unpublish", 0));
         (0..200).for_each(|n| self.at((700 + n * 40) * MS, Step::Frame(n as u64)));
-        self.at(5_800 * MS, Step::Bug);
+        self.at(5_800 * MS, Step::TimedMutant);
     }
 
     fn step(&mut self, step: Step) {
         match step {
-            Step::Think(p) => self.think(p),
-            Step::Arrive(asked) => self.arrive(asked),
-            Step::Answer(asked, ret) => self.answered(*asked, *ret),
-            Step::GiveUp(asked) => self.give_up(*asked),
+            Step::NextOp(p) => self.next_op(p),
+            Step::Arrive(request) => self.arrive(request),
+            Step::Respond(request, ret) => self.complete(*request, *ret),
+            Step::Timeout(request) => self.time_out(*request),
             Step::Deliver { viewer, sub, seq, snap } => self.deliver(viewer, sub, seq, snap),
-            Step::Break(viewer) => self.break_off(viewer),
-            Step::Return(viewer) => self.come_back(viewer),
+            Step::Disconnect(viewer) => self.disconnect(viewer),
+            Step::Connect(viewer) => self.connect(viewer),
             Step::Tick => {
                 if self.fault.is_none() {
                     (0..AUCTIONS).for_each(|a| self.timers(a));
@@ -217,34 +218,34 @@ impl Sim {
             }
             Step::Fault(id) => {
                 self.fault = Some(id);
-                self.house.stand(self.now, true, None);
-                self.nem(id, "start");
-                self.seller_lost(id);
+                self.service.set_stopped(self.now, true, None);
+                self.record_fault(id, "start");
+                self.republish_if_origin_hit(id);
             }
             Step::Heal(id) => {
                 self.fault = None;
-                self.house.stand(self.now, false, None);
-                self.nem(id, "stop");
-                if self.bug(Plant::OutageEats, id == 4) {
-                    (0..SHARDS).for_each(|shard| self.house.slip(shard, 900 * MS));
+                self.service.set_stopped(self.now, false, None);
+                self.record_fault(id, "stop");
+                if self.inject(Mutant::OutageTooLong, id == 4) {
+                    (0..SHARDS).for_each(|shard| self.service.slip(shard, 900 * MS));
                 }
             }
-            Step::Stand(shard) => self.house.stand(self.now, true, Some(shard)),
-            Step::GoOn(shard) => self.held(shard),
+            Step::Stall(shard) => self.service.set_stopped(self.now, true, Some(shard)),
+            Step::Resume(shard) => self.end_stall(shard),
             Step::Operate(a, verb) => self.operate(a, verb),
-            Step::Say(who) => self.say(who),
-            Step::Air(what, node) => self.air(what, node),
+            Step::Chat(who) => self.send_chat(who),
+            Step::Publish(what, node) => self.record_publish(what, node),
             Step::Frame(n) => self.frame(n),
-            Step::Bug if self.plant == Plant::ClockJump => self.house.slip(0, -400 * MS),
-            Step::Bug if self.plant == Plant::ClockBack => self.house.slip(0, 800 * MS),
-            Step::Bug => {}
+            Step::TimedMutant if self.mutant == Mutant::ClockJump => self.service.slip(0, -400 * MS),
+            Step::TimedMutant if self.mutant == Mutant::ClockBack => self.service.slip(0, 800 * MS),
+            Step::TimedMutant => {}
         }
     }
 
-    fn nem(&mut self, id: u64, ev: &str) {
+    fn record_fault(&mut self, id: u64, ev: &str) {
         let (f, eff) = ("kill".into(), "installed".into());
         let d = serde_json::json!({});
-        self.records.push(Record::Nem(Nem {
+        self.records.push(Record::FaultEvent(FaultEvent {
             t: self.now,
             id,
             ev: ev.into(),
@@ -255,27 +256,27 @@ impl Sim {
         }));
     }
 
-    /// A fault took the seller's node: the seller goes on the air again at one that isn't the next to be taken.
-    fn seller_lost(&mut self, id: u64) {
-        if self.origin != 1 + id % 3 || self.now < self.dark {
+    /// If the fault hit the origin, the seller republishes to a node that the next fault does not hit.
+    fn republish_if_origin_hit(&mut self, id: u64) {
+        if self.origin != 1 + id % 3 || self.now < self.video_down_until {
             return;
         }
-        let off = if self.bug(Plant::SellerLost, id > 3) {
+        let outage_ms = if self.inject(Mutant::SlowRepublish, id > 3) {
             3_000
         } else {
             300
         };
-        self.dark = self.now + (off + 150) * MS;
+        self.video_down_until = self.now + (outage_ms + 150) * MS;
         self.origin = 1 + (id + 2) % 3;
-        self.at(self.now + off * MS, Step::Air("publish", self.origin));
+        self.at(self.now + outage_ms * MS, Step::Publish("publish", self.origin));
     }
 
-    fn air(&mut self, what: &str, node: u64) {
+    fn record_publish(&mut self, what: &str, node: u64) {
         self.ops += 1;
         let (p, op, t) = (8, self.ops, self.now);
         let (f, a, arg, node) = ("admin".into(), service::name(0), Some(what.into()), Some(node));
         let (idem, bidder, amt) = (None, None, None);
-        self.records.push(Record::Inv(Inv {
+        self.records.push(Record::Invocation(Invocation {
             t,
             p,
             op,
@@ -289,28 +290,28 @@ impl Sim {
             sent: None,
         }));
         let st = "ok".into();
-        self.records.push(Record::Ret(Ret {
+        self.records.push(Record::Completion(Completion {
             t,
             p,
             op,
             st,
-            ..Ret::default()
+            ..Completion::default()
         }));
     }
 
-    /// A frame, at both who watch.
+    /// Delivers a frame to both video viewers.
     fn frame(&mut self, n: u64) {
         let (t, src_t) = (self.now, self.now - 150 * MS);
         for p in [9, 10] {
-            let lost = match self.plant {
-                Plant::Frozen => p == 9 && (50..120).contains(&n),
-                Plant::NeverBack => p == 10 && n >= 100,
-                Plant::Blind => p == 10,
+            let lost = match self.mutant {
+                Mutant::Frozen => p == 9 && (50..120).contains(&n),
+                Mutant::FrozenToEnd => p == 10 && n >= 100,
+                Mutant::NoFrames => p == 10,
                 _ => false,
             };
-            if t >= self.dark && !lost {
+            if t >= self.video_down_until && !lost {
                 let (a, node) = (service::name(0), self.origin);
-                self.records.push(Record::Med(Med {
+                self.records.push(Record::VideoFrame(VideoFrame {
                     t,
                     p,
                     a,
@@ -322,64 +323,69 @@ impl Sim {
         }
     }
 
-    /// The clock stood: an event in each auction that is on.
-    fn held(&mut self, shard: u32) {
+    /// Ends a clock stall, which appends an event to each open auction of the shard.
+    fn end_stall(&mut self, shard: u32) {
         for a in (0..AUCTIONS).filter(|a| service::shard(*a, SHARDS) == shard) {
             self.timers(a);
-            let ct = self.house.clock(a, self.now);
-            if let Some(seq) = self.house.held(a, ct, HOLD_MS as u64) {
-                self.spread(a, seq);
+            let ct = self.service.clock(a, self.now);
+            if let Some(seq) = self.service.held(a, ct, STALL_MS as u64) {
+                self.broadcast(a, seq);
             }
         }
-        self.house.stand(self.now, false, Some(shard));
-        let (t, dms) = (self.now + 20 * MS, HOLD_MS as u64);
-        self.records.push(Record::Held(Held { t, node: 1, shard, dms }));
+        self.service.set_stopped(self.now, false, Some(shard));
+        let (t, dms) = (self.now + 20 * MS, STALL_MS as u64);
+        self.records
+            .push(Record::ClockStall(ClockStall { t, node: 1, shard, dms }));
     }
 
-    /// All that is due in an auction, and the news of it.
+    /// Fires an auction's due timers and broadcasts the resulting events.
     fn timers(&mut self, a: usize) {
-        let clock = self.house.clock(a, self.now);
-        let near = a == 7 && self.house.due_within(a, clock, 600);
-        let early = if self.bug(Plant::EarlyClose, near) { 600 } else { 0 };
-        // The same, but stamped as if it were due: only the harness's clock can tell.
-        let lie = if self.bug(Plant::FiredEarly, near) { 600 } else { 0 };
-        while let Some(closing) = self.house.due(a, clock + early + lie) {
-            // The late bid needs an auction that forgets to close until it comes.
-            if closing && self.plant == Plant::LateAccepted && a > 4 && !self.planted {
+        let clock = self.service.clock(a, self.now);
+        let near = a == 7 && self.service.due_within(a, clock, 600);
+        let early = if self.inject(Mutant::EarlyClose, near) { 600 } else { 0 };
+        // This one keeps the deadline as its timestamp, so only the harness's clock reveals it.
+        let hidden_early = if self.inject(Mutant::FiredEarly, near) { 600 } else { 0 };
+        while let Some(closing) = self.service.due(a, clock + early + hidden_early) {
+            // For this mutant an auction must stay open until a late bid arrives.
+            if closing && self.mutant == Mutant::LateAccepted && a > 4 && !self.triggered {
                 return;
             }
-            let wrong = closing && self.house.bidders(a) > 1;
-            let wrong = self.bug(Plant::WrongWinner, wrong);
-            let longer = if self.bug(Plant::PauseFree, !closing) { 500 } else { 0 };
-            let seq = self.house.fire(a, early, wrong, longer);
-            self.spread(a, seq);
-            if closing && self.bug(Plant::TwoCloses, true) {
-                let seq = self.house.close_again(a);
-                self.spread(a, seq);
+            let wrong = closing && self.service.bidders(a) > 1;
+            let wrong = self.inject(Mutant::WrongWinner, wrong);
+            let longer = if self.inject(Mutant::PauseTooLong, !closing) {
+                500
+            } else {
+                0
+            };
+            let seq = self.service.fire(a, early, wrong, longer);
+            self.broadcast(a, seq);
+            if closing && self.inject(Mutant::TwoCloses, true) {
+                let seq = self.service.close_again(a);
+                self.broadcast(a, seq);
             }
         }
     }
 
-    /// The final dump of all replicas, and the end.
+    /// Records all replicas' logs and the end record.
     fn dump(&mut self) {
         for node in 1..=3 {
             for a in 0..AUCTIONS {
-                let mut logs = self.house.log(a).to_vec();
-                if a == 2 && node == 3 && self.plant == Plant::ShortReplica {
+                let mut logs = self.service.log(a).to_vec();
+                if a == 2 && node == 3 && self.mutant == Mutant::ShortReplica {
                     logs.pop();
                 }
                 for mut log in logs {
                     log.node = node;
-                    // Leaders changed while it was dumped.
+                    // Terms differ between replicas, as if the leader changed during the dump.
                     log.term = Some(node);
-                    if self.plant == Plant::Divergence && node == 3 && a == 2 && log.seq == 4 {
+                    if self.mutant == Mutant::Divergence && node == 3 && a == 2 && log.seq == 4 {
                         log.bidder = "someone-else".into();
                     }
                     self.records.push(Record::Log(log));
                 }
             }
         }
-        if self.plant != Plant::NoEnd {
+        if self.mutant != Mutant::NoEnd {
             self.records.push(Record::End(End {
                 t: self.now,
                 ops: self.ops,

@@ -1,6 +1,6 @@
-//! The final dump: every replica's log of every auction, asked of that replica's own node and of nobody else.
+//! Dumps every replica's log of every auction at the end of a run. Each node exports only its own replica.
 
-use super::{Recorder, workload::House};
+use super::{Recorder, workload::SharedAuctions};
 use anyhow::{Context as _, Result};
 use client::{Api, wire::Event};
 use judge::history::{Log, Record};
@@ -8,30 +8,30 @@ use serde::Deserialize;
 use std::time::{Duration, Instant};
 
 /// How long replicas may take to catch up after the last close.
-const EQUAL_MAX: Duration = Duration::from_secs(15);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The last line of a local export.
 #[derive(Deserialize)]
-struct Tail {
+struct ExportTrailer {
     node: u64,
     shard: u32,
     term: Option<u64>,
 }
 
-/// Writes all logs; true: all replicas came to have the same number of events.
-pub(crate) async fn all(house: &House, api: &Api, recorder: &Recorder) -> Result<bool> {
-    let mut equal = true;
-    for a in house.ids() {
-        let until = Instant::now() + EQUAL_MAX;
+/// Writes all logs to the history. Returns whether all replicas reached the same length.
+pub(crate) async fn dump_logs(auctions: &SharedAuctions, api: &Api, recorder: &Recorder) -> Result<bool> {
+    let mut converged = true;
+    for a in auctions.ids() {
+        let until = Instant::now() + CATCH_UP_TIMEOUT;
         let logs = loop {
             let mut logs = Vec::new();
             for node in 0..api.nodes().len() {
-                logs.push(replica(api, node, &a).await);
+                logs.push(replica_log(api, node, &a).await);
             }
             let lengths: Vec<_> = logs.iter().map(|log| log.as_ref().map_or(0, Vec::len)).collect();
             let same = lengths.iter().all(|n| *n > 0 && *n == lengths[0]);
             if same || Instant::now() > until {
-                equal &= same;
+                converged &= same;
                 break logs;
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
@@ -43,28 +43,28 @@ pub(crate) async fn all(house: &House, api: &Api, recorder: &Recorder) -> Result
             }
         }
     }
-    Ok(equal)
+    Ok(converged)
 }
 
-async fn replica(api: &Api, node: usize, a: &str) -> Result<Vec<Log>> {
+async fn replica_log(api: &Api, node: usize, a: &str) -> Result<Vec<Log>> {
     let text = api.pinned(node).export(a, true).await?;
     let mut lines: Vec<&str> = text.lines().skip(1).collect();
-    let tail: Tail = serde_json::from_str(lines.pop().context("an empty export")?)?;
+    let trailer: ExportTrailer = serde_json::from_str(lines.pop().context("an empty export")?)?;
     let events = lines.into_iter().map(serde_json::from_str::<Event>);
     events
         .map(|event| {
             Ok(Log {
                 a: a.into(),
-                node: tail.node,
-                shard: tail.shard,
-                term: tail.term,
+                node: trailer.node,
+                shard: trailer.shard,
+                term: trailer.term,
                 ..log(&event?)
             })
         })
         .collect()
 }
 
-/// An event of the API in the words of the history: who bid what, who won at what, and the cells that its hash is of.
+/// Converts an API event to a history record, with the field values that its hash covers.
 pub(crate) fn log(event: &Event) -> Log {
     let sold = event.outcome.as_deref() == Some("sold");
     let (bidder, amt) = match event.ty.as_str() {

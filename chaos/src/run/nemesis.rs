@@ -1,11 +1,11 @@
-//! The nemesis: plays a plan's faults on the real processes, and writes down each from its start to the end of healing.
+//! The nemesis: injects a plan's faults into the real processes, and records each from its start until recovery.
 
 use super::{
     Plan, Recorder,
     plan::{Fault, FaultKind},
     rolling_upgrade,
-    video::Show,
-    workload::House,
+    video::Broadcast,
+    workload::SharedAuctions,
 };
 use crate::harness::{
     clock,
@@ -13,51 +13,60 @@ use crate::harness::{
 };
 use anyhow::{Context as _, Result};
 use client::Api;
-use judge::history::{Nem, Record};
+use judge::history::{FaultEvent, Record};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
 
 /// How long a restarted node may take to be ready.
-const READY_MAX: Duration = Duration::from_secs(20);
+const READY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Plays all faults, each at its time, and returns when the people's time is over.
-pub(crate) async fn play(
+/// Injects each fault at its time, and returns when the plan's duration has elapsed.
+pub(crate) async fn run(
     plan: &Plan,
-    house: &Arc<House>,
-    show: Option<&Show>,
+    auctions: &Arc<SharedAuctions>,
+    broadcast: Option<&Broadcast>,
     cluster: &mut Cluster,
     api: &Api,
     recorder: &Arc<Recorder>,
 ) -> Result<()> {
     let began = Instant::now();
     for (id, fault) in plan.faults.iter().enumerate() {
-        until(began, Duration::from_millis(fault.at_ms)).await;
-        let targets = targets(fault.f, house, show, api).await?;
-        one(plan, id as u64 + 1, fault, targets, cluster, api, recorder).await?;
+        sleep_until_offset(began, Duration::from_millis(fault.at_ms)).await;
+        let targets = targets(fault.f, auctions, broadcast, api).await?;
+        inject(plan, id as u64 + 1, fault, targets, cluster, api, recorder).await?;
     }
-    until(began, Duration::from_secs(plan.seconds)).await;
+    sleep_until_offset(began, Duration::from_secs(plan.seconds)).await;
     Ok(())
 }
 
-async fn until(began: Instant, after: Duration) {
+async fn sleep_until_offset(began: Instant, after: Duration) {
     tokio::time::sleep_until((began + after).into()).await;
 }
 
-/// Whom a fault hits, now.
-async fn targets(f: FaultKind, house: &House, show: Option<&Show>, api: &Api) -> Result<Vec<u64>> {
-    let origin = || show.and_then(Show::origin).context("no node has the seller's stream");
+/// The nodes that a fault targets at this moment.
+async fn targets(
+    f: FaultKind,
+    auctions: &SharedAuctions,
+    broadcast: Option<&Broadcast>,
+    api: &Api,
+) -> Result<Vec<u64>> {
+    let origin = || {
+        broadcast
+            .and_then(Broadcast::origin)
+            .context("no node receives the seller's stream")
+    };
     Ok(match f {
-        FaultKind::KillLeader | FaultKind::PauseLeader => vec![leader(api, house.hot_shard()).await?],
-        FaultKind::KillFollower => vec![1 + leader(api, house.hot_shard()).await? % 3],
+        FaultKind::KillLeader | FaultKind::PauseLeader => vec![leader(api, auctions.hot_shard()).await?],
+        FaultKind::KillFollower => vec![1 + leader(api, auctions.hot_shard()).await? % 3],
         FaultKind::KillAll | FaultKind::Roll | FaultKind::Upgrade => vec![1, 2, 3],
         FaultKind::KillOrigin => vec![origin()?],
         FaultKind::KillRelay => vec![cluster::far_from(origin()?)],
     })
 }
 
-async fn one(
+async fn inject(
     plan: &Plan,
     id: u64,
     fault: &Fault,
@@ -66,10 +75,10 @@ async fn one(
     api: &Api,
     recorder: &Recorder,
 ) -> Result<()> {
-    let tell = |ev: &str| {
+    let record = |ev: &str| {
         let (d, eff) = (serde_json::json!({ "for_ms": fault.for_ms }), "installed".into());
         let (t, f, tgt) = (clock::now(), fault.f.word().into(), targets.clone());
-        recorder.write(&Record::Nem(Nem {
+        recorder.write(&Record::FaultEvent(FaultEvent {
             t,
             id,
             ev: ev.into(),
@@ -80,21 +89,27 @@ async fn one(
         }));
     };
     tracing::info!(fault = fault.f.word(), ?targets, "fault");
-    tell("start");
+    record("start");
     let settle = Duration::from_millis(fault.for_ms);
     match fault.f {
-        FaultKind::Roll => rolling_upgrade::all(cluster, api, settle, plan.upgrade_to).await?,
+        FaultKind::Roll => rolling_upgrade::restart_all(cluster, api, settle, plan.upgrade_to).await?,
         FaultKind::Upgrade => {
-            rolling_upgrade::upgrade(plan.upgrade_to.context("upgrade to what?")?, cluster, settle).await?
+            rolling_upgrade::upgrade(
+                plan.upgrade_to
+                    .context("an `upgrade` fault needs `upgrade_to` in the plan")?,
+                cluster,
+                settle,
+            )
+            .await?
         }
-        _ => break_and_mend(fault, &targets, cluster, api).await?,
+        _ => disrupt_and_restore(fault, &targets, cluster, api).await?,
     }
-    tell("stop");
+    record("stop");
     Ok(())
 }
 
-/// The fault itself: nodes die or freeze, and come back.
-async fn break_and_mend(fault: &Fault, targets: &[u64], cluster: &mut Cluster, api: &Api) -> Result<()> {
+/// Kills or pauses the targets, restores them after `for_ms` and waits until they are ready.
+async fn disrupt_and_restore(fault: &Fault, targets: &[u64], cluster: &mut Cluster, api: &Api) -> Result<()> {
     let pause = fault.f == FaultKind::PauseLeader;
     for node in targets {
         if pause {
@@ -112,12 +127,12 @@ async fn break_and_mend(fault: &Fault, targets: &[u64], cluster: &mut Cluster, a
         }
     }
     for node in targets {
-        cluster.ready(*node, api, READY_MAX).await?;
+        cluster.ready(*node, api, READY_TIMEOUT).await?;
     }
     Ok(())
 }
 
-/// Who leads a shard: asked until some node knows.
+/// Polls the nodes until one reports a live leader for `shard`.
 async fn leader(api: &Api, shard: u32) -> Result<u64> {
     let until = Instant::now() + Duration::from_secs(10);
     while Instant::now() < until {
@@ -131,5 +146,5 @@ async fn leader(api: &Api, shard: u32) -> Result<u64> {
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    None.context("no node knows who leads the shard")
+    None.context("no node reports a leader for the shard")
 }

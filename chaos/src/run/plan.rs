@@ -1,32 +1,32 @@
-//! A plan: faults and load composed in a file. A plan asks one question; its first comment says which.
+//! The TOML plan of a chaos run: its workload, faults and limits. A plan's first comment says what it tests.
 
 use serde::Deserialize;
 
-/// A run, as data.
+/// One plan file.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Plan {
     pub(crate) name: String,
     pub(crate) profile: String,
     pub(crate) seed: Option<u64>,
-    /// People act this long.
+    /// Duration of the workload.
     pub(crate) seconds: u64,
-    /// Longest wait for the last close.
+    /// Timeout for the last auction to close.
     pub(crate) close_seconds: u64,
     pub(crate) rto_max_ms: Option<u64>,
     pub(crate) neighbour_max_ms: Option<u64>,
     pub(crate) shards: u32,
-    /// Nodes talk TLS.
+    /// Whether nodes use mutual TLS.
     #[serde(default)]
     pub(crate) tls: bool,
-    /// The cluster version to which `upgrade` goes.
+    /// The cluster version that an `upgrade` fault raises to.
     pub(crate) upgrade_to: Option<u32>,
-    /// Events that a resume can reach back over.
+    /// Number of missed events that a resuming viewer must be able to replay.
     #[serde(default = "window")]
     pub(crate) window: u64,
     pub(crate) rule: Rule,
-    pub(crate) people: People,
-    /// Absent: the run has no video.
+    pub(crate) people: WorkloadSpec,
+    /// Without it the run has no video.
     pub(crate) video: Option<Video>,
     #[serde(default, rename = "fault")]
     pub(crate) faults: Vec<Fault>,
@@ -38,12 +38,12 @@ impl Plan {
     }
 }
 
-/// The edge's default: a viewer that is further behind is told to start over (`viewer_lag_max`).
+/// The edge's default `viewer_lag_max`. A viewer that lags further gets a snapshot.
 fn window() -> u64 {
     256
 }
 
-/// What all auctions go by.
+/// The terms of all auctions, and the clock tolerance.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Rule {
@@ -55,73 +55,72 @@ pub(crate) struct Rule {
     pub(crate) eps_ms: u64,
 }
 
-/// Who takes part.
+/// The auctions and clients of the workload.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct People {
+pub(crate) struct WorkloadSpec {
     pub(crate) auctions: u64,
     pub(crate) duration_ms: u64,
-    /// Share of wishes that go to the first auction.
+    /// Share of operations that go to the first auction.
     pub(crate) hot_percent: u64,
     pub(crate) bidders: u64,
     pub(crate) readers: u64,
     /// Per auction.
     pub(crate) viewers: u64,
     pub(crate) chatters: u64,
-    /// Least and longest thought between two acts.
+    /// Minimum and maximum think time between a client's operations.
     pub(crate) think_ms: [u64; 2],
-    /// A viewer's connection breaks this often.
+    /// Minimum and maximum time between a viewer's reconnects.
     pub(crate) reconnect_ms: [u64; 2],
 }
 
-/// A seller on the air, and who watches. The show is an auction of its own, that nobody bids on: it lasts as long as the
-/// people act, however fast bids end the others.
+/// The video workload. It uses a separate auction without bids, so that it lasts for the whole run however early the
+/// other auctions close.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Video {
-    /// Viewers that start at each node; each goes elsewhere by itself when its node dies.
+    /// Viewers that start at each node. They fail over when their node dies.
     pub(crate) viewers_per_node: u64,
-    /// A picture may stand this long while a node on its way dies and another is up.
+    /// Longest allowed freeze while a relay dies and another node is up.
     pub(crate) frozen_max_ms: u64,
-    /// A seller whose own node died is taken in by another within this.
+    /// Time allowed for the seller to publish to another node after the origin dies.
     pub(crate) republish_max_ms: u64,
 }
 
-/// One fault.
+/// A scheduled fault.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Fault {
-    /// After the people began.
+    /// Start time, from the start of the workload.
     pub(crate) at_ms: u64,
     pub(crate) f: FaultKind,
-    /// Until it is healed.
+    /// Duration.
     pub(crate) for_ms: u64,
 }
 
-/// The kinds of fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum FaultKind {
-    /// SIGKILL the leader of the hottest auction, then start it again.
+    /// SIGKILL the leader of the hot auction's shard, then restart it.
     KillLeader,
-    /// SIGSTOP it, then SIGCONT.
+    /// SIGSTOP that leader, then SIGCONT.
     PauseLeader,
-    /// SIGKILL a node that doesn't lead it.
+    /// SIGKILL a follower of that shard.
     KillFollower,
-    /// SIGKILL all three at once.
+    /// SIGKILL all three nodes at once.
     KillAll,
-    /// SIGKILL the node that has the seller's stream.
+    /// SIGKILL the node that receives the seller's stream.
     KillOrigin,
-    /// SIGKILL a node that carries the stream on, in the other region than the seller's node if there is one.
+    /// SIGKILL a relay, in a different region than the origin if there is one.
     KillRelay,
-    /// SIGTERM one node after the other, and start each again with the build of `RUSHROOM_NEXT_BIN`; `for_ms` lies between.
+    /// SIGTERM each node in turn and restart it with `RUSHROOM_NEXT_BIN`, waiting `for_ms` after each.
     Roll,
-    /// The cluster goes to the plan's `upgrade_to`; `for_ms` later it must be there.
+    /// Raise the cluster version to the plan's `upgrade_to`. All nodes must report it after `for_ms`.
     Upgrade,
 }
 
 impl FaultKind {
-    /// The word in a history.
+    /// The fault's name in a history.
     pub(crate) fn word(self) -> &'static str {
         match self {
             FaultKind::KillLeader => "kill-leader",
@@ -142,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_plans_of_the_repository_are_plans() {
+    fn the_checked_in_plans_are_valid() {
         let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("plans");
         let mut names = Vec::new();
         for entry in std::fs::read_dir(dir).unwrap() {
@@ -155,15 +154,24 @@ mod tests {
                 .map(|fault| fault.at_ms + fault.for_ms)
                 .max()
                 .unwrap_or(0);
-            assert!(last < plan.seconds * 1000, "{}: a fault outlives the people", plan.name);
+            assert!(
+                last < plan.seconds * 1000,
+                "{}: a fault outlasts the workload",
+                plan.name
+            );
             let of_video = |f: &Fault| matches!(f.f, FaultKind::KillOrigin | FaultKind::KillRelay);
             assert!(
                 plan.video.is_some() || !plan.faults.iter().any(of_video),
-                "{}: a fault of what it doesn't have",
+                "{}: a video fault in a plan without video",
                 plan.name
             );
             let upgrades = plan.faults.iter().any(|fault| fault.f == FaultKind::Upgrade);
-            assert_eq!(upgrades, plan.upgrade_to.is_some(), "{}: upgrade to what?", plan.name);
+            assert_eq!(
+                upgrades,
+                plan.upgrade_to.is_some(),
+                "{}: `upgrade` and `upgrade_to` must be used together",
+                plan.name
+            );
             names.push(plan.name);
         }
         assert!(names.contains(&"smoke".to_owned()));

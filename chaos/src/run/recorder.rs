@@ -1,7 +1,7 @@
-//! Writes the history while it happens: one line at a time, from any task, each stamped by who writes it.
+//! Appends records to the history from any task, and allocates process, operation and connection ids.
 
 use crate::harness::clock;
-use judge::history::{Behind, Held, Inv, Record, Ret, Writer};
+use judge::history::{Backlog, ClockStall, Completion, Invocation, Record, Writer};
 use parking_lot::Mutex;
 use std::{
     collections::BTreeSet,
@@ -9,20 +9,20 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
-/// The pen of a run.
+/// The history writer that all tasks of a run share.
 pub(crate) struct Recorder {
     writer: Mutex<Option<Writer>>,
     ops: AtomicU64,
-    people: AtomicU64,
-    subs: AtomicU64,
-    /// Holds that were told already: (shard, stamp). A hold is an event in every auction of its shard.
-    held: Mutex<BTreeSet<(u32, u64)>>,
-    /// Lanes that were behind, as told already: (node, shard, office, auction).
-    behind: Mutex<BTreeSet<(u64, u32, (u64, u32), String)>>,
+    processes: AtomicU64,
+    connections: AtomicU64,
+    /// Clock stalls already recorded, by (shard, shard time). Every auction of the shard reports the same stall.
+    stalls: Mutex<BTreeSet<(u32, u64)>>,
+    /// Backlogs already recorded, by (node, shard, leader epoch, auction).
+    backlogs: Mutex<BTreeSet<(u64, u32, (u64, u32), String)>>,
 }
 
-/// A call that was written down and waits for its answer.
-pub(crate) struct Called {
+/// An operation whose invocation is recorded and whose completion is not.
+pub(crate) struct PendingOp {
     p: u64,
     op: u64,
 }
@@ -30,25 +30,25 @@ pub(crate) struct Called {
 impl Recorder {
     pub(crate) fn create(path: &Path) -> std::io::Result<Recorder> {
         let writer = Mutex::new(Some(Writer::create(path)?));
-        let (ops, people, subs) = (AtomicU64::new(0), AtomicU64::new(0), AtomicU64::new(0));
+        let (ops, processes, connections) = (AtomicU64::new(0), AtomicU64::new(0), AtomicU64::new(0));
         Ok(Recorder {
             writer,
             ops,
-            people,
-            subs,
-            held: Mutex::default(),
-            behind: Mutex::default(),
+            processes,
+            connections,
+            stalls: Mutex::default(),
+            backlogs: Mutex::default(),
         })
     }
 
-    /// A new process: one sequential client, until an outcome is unknown.
-    pub(crate) fn person(&self) -> u64 {
-        self.people.fetch_add(1, Ordering::Relaxed) + 1
+    /// Allocates a process id. It is valid until one of its operations has an unknown outcome.
+    pub(crate) fn new_process(&self) -> u64 {
+        self.processes.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// A new connection of a viewer.
-    pub(crate) fn sub(&self) -> u64 {
-        self.subs.fetch_add(1, Ordering::Relaxed) + 1
+    /// Allocates an id for a viewer's connection.
+    pub(crate) fn new_connection(&self) -> u64 {
+        self.connections.fetch_add(1, Ordering::Relaxed) + 1
     }
 
     pub(crate) fn ops(&self) -> u64 {
@@ -59,49 +59,49 @@ impl Recorder {
         if let Some(writer) = self.writer.lock().as_mut()
             && let Err(error) = writer.write(record)
         {
-            tracing::error!(%error, "the history can't be written");
+            tracing::error!(%error, "failed to write the history");
         }
     }
 
-    /// Just before the first byte is sent.
-    pub(crate) fn call(&self, p: u64, inv: Inv) -> Called {
+    /// Records an invocation. Call it just before sending the request.
+    pub(crate) fn invoke(&self, p: u64, inv: Invocation) -> PendingOp {
         let op = self.ops.fetch_add(1, Ordering::Relaxed) + 1;
-        self.write(&Record::Inv(Inv {
+        self.write(&Record::Invocation(Invocation {
             t: clock::now(),
             p,
             op,
             ..inv
         }));
-        Called { p, op }
+        PendingOp { p, op }
     }
 
-    /// Just after the whole answer is understood.
-    pub(crate) fn answer(&self, called: Called, ret: Ret) {
-        self.write(&Record::Ret(Ret {
+    /// Records a completion. Call it just after parsing the response.
+    pub(crate) fn complete(&self, pending: PendingOp, ret: Completion) {
+        self.write(&Record::Completion(Completion {
             t: clock::now(),
-            p: called.p,
-            op: called.op,
+            p: pending.p,
+            op: pending.op,
             ..ret
         }));
     }
 
-    /// A hold, as the first viewer hears of it.
-    pub(crate) fn held(&self, t: i64, shard: u32, stamp: u64, dms: u64) {
-        if self.held.lock().insert((shard, stamp)) {
-            self.write(&Record::Held(Held { t, node: 0, shard, dms }));
+    /// Records a clock stall, unless another viewer has already reported it.
+    pub(crate) fn record_stall(&self, t: i64, shard: u32, shard_time: u64, dms: u64) {
+        if self.stalls.lock().insert((shard, shard_time)) {
+            self.write(&Record::ClockStall(ClockStall { t, node: 0, shard, dms }));
         }
     }
 
-    /// A lane that was behind, when a replica tells it first.
-    pub(crate) fn behind(&self, behind: Behind) {
-        let office = (behind.term, behind.turn);
-        let key = (behind.node, behind.shard, office, behind.a.clone());
-        if self.behind.lock().insert(key) {
-            self.write(&Record::Behind(behind));
+    /// Records a backlog, once per replica.
+    pub(crate) fn record_backlog(&self, backlog: Backlog) {
+        let epoch = (backlog.term, backlog.turn);
+        let key = (backlog.node, backlog.shard, epoch, backlog.a.clone());
+        if self.backlogs.lock().insert(key) {
+            self.write(&Record::Backlog(backlog));
         }
     }
 
-    /// On disk; nothing can be written after.
+    /// Syncs and closes the history. Later writes are ignored.
     pub(crate) fn finish(&self) -> std::io::Result<()> {
         self.writer.lock().take().map_or(Ok(()), Writer::finish)
     }

@@ -1,51 +1,48 @@
-//! Who leads what, as each replica itself has it: `role` lines, ten a second for every node and shard; and, once for each
-//! replica that tells it, whose lanes its offices found behind (`behind`).
+//! Samples every replica's Raft role ten times a second (`role` records), and the backlogs that it reports (`behind`).
 //!
-//! A node's `GET /api/v1/cluster` speaks of its own replicas, so each node is asked by a task of its own: one that is
-//! frozen or dead keeps only its own task waiting, and says nothing, which is what the history then shows. Asking must
-//! never disturb the run: own connections, one question under way per node, a short wait, no second try, and a tick that
-//! was missed is not made up for. Only shards that hold auctions of the run are written, which bounds the file: 3 nodes
-//! and 8 shards are 240 lines of some 90 bytes a second.
+//! `GET /api/v1/cluster` describes the responding node's own replicas. Each node has its own polling task, so a paused
+//! or dead node only leaves a gap in its own samples. Polling must not disturb the run: it uses separate connections,
+//! one request in flight per node, a short timeout and no retries. Only shards with auctions of the run are recorded,
+//! which bounds the file: 3 nodes and 8 shards give 240 lines of about 90 bytes a second.
 //!
-//! Deliberately absent: a change between two looks that was gone again at the second, for the API has no stream of roles;
-//! and what a live node says while it waits for a frozen one. Its answer tells of the other nodes' streams too, so it comes
-//! only when they have answered or are held for dead, and by then its roles are old: no line is better than a late one.
+//! A role change that is reverted between two samples is missed. Live nodes also leave gaps while a peer is paused.
+//! Their response includes the peers' streams, so it waits for the peer, and by then its roles are stale and the
+//! request has timed out.
 
 use super::Recorder;
 use crate::harness::clock;
 use client::{Api, wire::Cluster};
-use judge::history::{Behind, Record, Role};
+use judge::history::{Backlog, Record, Role};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::{task::JoinSet, time::MissedTickBehavior};
 
-/// The format's rate.
-const EVERY: Duration = Duration::from_millis(100);
-/// A node that takes longer to say what it is says nothing. Its answer would be as old as this.
-pub(crate) const ATTEMPT: Duration = Duration::from_millis(250);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+/// Timeout of one sample, which also bounds how stale a recorded role can be.
+pub(crate) const SAMPLE_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// One task per node; they end when the set is dropped. `api` must not wait longer than `ATTEMPT`.
+/// Starts one polling task per node. Dropping the set stops them. `api` must use `SAMPLE_TIMEOUT`.
 pub(crate) fn start(api: &Api, shards: &BTreeSet<u32>, recorder: &Arc<Recorder>) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     for node in 0..api.nodes().len() {
-        tasks.spawn(look(api.pinned(node), shards.clone(), recorder.clone()));
+        tasks.spawn(poll_node(api.pinned(node), shards.clone(), recorder.clone()));
     }
     tasks
 }
 
-async fn look(api: Api, shards: BTreeSet<u32>, recorder: Arc<Recorder>) {
-    let mut tick = tokio::time::interval(EVERY);
+async fn poll_node(api: Api, shards: BTreeSet<u32>, recorder: Arc<Recorder>) {
+    let mut tick = tokio::time::interval(SAMPLE_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         tick.tick().await;
         if let Ok(cluster) = api.cluster().await {
             let t = clock::now();
             roles(&cluster, &shards, t).for_each(|role| recorder.write(&Record::Role(role)));
-            behinds(&cluster, &shards, t).for_each(|behind| recorder.behind(behind));
+            backlogs(&cluster, &shards, t).for_each(|behind| recorder.record_backlog(behind));
         }
     }
 }
 
-/// The answering node's replicas of `shards`; a shard that it holds no replica of has no role there.
+/// The roles of the responding node's replicas of `shards`.
 fn roles(cluster: &Cluster, shards: &BTreeSet<u32>, t: i64) -> impl Iterator<Item = Role> {
     let node = cluster.me;
     let ours = cluster.shards.iter().filter(|shard| shards.contains(&shard.id));
@@ -61,12 +58,12 @@ fn roles(cluster: &Cluster, shards: &BTreeSet<u32>, t: i64) -> impl Iterator<Ite
     })
 }
 
-/// What the answering node's replicas of `shards` say of lanes that were behind.
-fn behinds(cluster: &Cluster, shards: &BTreeSet<u32>, t: i64) -> impl Iterator<Item = Behind> {
+/// The backlogs that the responding node's replicas of `shards` report.
+fn backlogs(cluster: &Cluster, shards: &BTreeSet<u32>, t: i64) -> impl Iterator<Item = Backlog> {
     let node = cluster.me;
     let ours = cluster.shards.iter().filter(|shard| shards.contains(&shard.id));
     ours.flat_map(move |shard| {
-        shard.behind.iter().map(move |behind| Behind {
+        shard.behind.iter().map(move |behind| Backlog {
             t,
             node,
             shard: shard.id,
@@ -100,8 +97,8 @@ mod tests {
             .collect();
         let line = r#"{"k":"role","t":5,"node":2,"shard":1,"role":"leader","term":7,"applied":90}"#;
         assert_eq!(lines, [line]);
-        let lines: Vec<String> = behinds(&cluster, &BTreeSet::from([1, 3, 9]), 5)
-            .map(|behind| serde_json::to_string(&Record::Behind(behind)).unwrap())
+        let lines: Vec<String> = backlogs(&cluster, &BTreeSet::from([1, 3, 9]), 5)
+            .map(|behind| serde_json::to_string(&Record::Backlog(behind)).unwrap())
             .collect();
         let line = r#"{"k":"behind","t":5,"node":2,"shard":1,"term":7,"turn":1,"base":900,"a":"x","ct":700,"seq":3}"#;
         assert_eq!(lines, [line]);

@@ -1,17 +1,18 @@
-//! A roll: the nodes go from one build to the next under bids, then the cluster goes to the next version, then nobody goes back.
+//! The rolling upgrade under load: restart each node on the next build, raise the cluster version, and check that the
+//! old build is then refused.
 //!
 //! ```text
-//!   old old old --> next old old   `cluster upgrade` is refused: not all builds know it
-//!                   next next next --> cluster upgrade: new rules, new form of entries, under bids
-//!   then:  an auction from before keeps its rules, one from after has the new ones, on every replica alike
-//!          the old build refuses its folder, and is refused as a newcomer, each with [version_newer]
+//!   old old old --> next old old   `cluster upgrade` is refused while old builds run
+//!                   next next next --> cluster upgrade: new rules and a new log entry format
+//!   then:  an existing auction keeps its rules and a new one gets the new rules, on every replica
+//!          the old build refuses its data directory and cannot join, both with [version_newer]
 //! ```
 //!
-//! In the `roll` plan the two builds are one tree, with and without the `next` feature of `node`. Their rules differ in one
-//! thing: from rules 3 on, a bid of more than a thousand times the minimum is refused. The `from-release` plan starts
-//! from a build of the last release and only restarts the nodes, because it sets no `upgrade_to`.
+//! In the `roll` plan the two builds are one tree, with and without the `next` feature of `node`. Their rules differ in
+//! one thing: from rules 3 on, a bid of more than a thousand times the minimum is rejected. The `from-release` plan
+//! starts from a build of the last release and only restarts the nodes, because it sets no `upgrade_to`.
 //!
-//! Deliberately absent: what people saw meanwhile. That is in the history, and the checks judge it.
+//! What clients observe meanwhile is recorded in the history and left to the checkers.
 
 use crate::harness::cluster::{self, Cluster};
 use anyhow::{Context as _, Result, bail, ensure};
@@ -26,11 +27,11 @@ use std::{
 };
 
 /// How long a node may take to stop, or to be ready again.
-const NODE_MAX: Duration = Duration::from_secs(30);
-/// How long replicas may take to be equal, and rules to reach every shard.
-const EQUAL_MAX: Duration = Duration::from_secs(15);
-/// What every refusal of a version says.
-const CODE: &str = "[version_newer]";
+const NODE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long replicas may take to converge.
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The error code of every version mismatch.
+const VERSION_ERROR: &str = "[version_newer]";
 
 fn next_binary() -> Result<PathBuf> {
     let path = std::env::var_os("RUSHROOM_NEXT_BIN")
@@ -38,10 +39,10 @@ fn next_binary() -> Result<PathBuf> {
     Ok(path.into())
 }
 
-fn admin(binary: &Path, grpc: &str, words: &str) -> Result<Output> {
+fn admin(binary: &Path, grpc: &str, args: &str) -> Result<Output> {
     let out = Command::new(binary)
         .args(["admin", "--node", grpc, "--who", "chaos"])
-        .args(words.split_whitespace())
+        .args(args.split_whitespace())
         .output()?;
     Ok(out)
 }
@@ -49,20 +50,25 @@ fn admin(binary: &Path, grpc: &str, words: &str) -> Result<Output> {
 /// Restarts all nodes with the next build, one after the other.
 ///
 /// If the plan raises the cluster version later (`upgrade_to`), that upgrade must be refused while old builds still run.
-pub(super) async fn all(cluster: &mut Cluster, api: &Api, settle: Duration, upgrade_to: Option<u32>) -> Result<()> {
+pub(super) async fn restart_all(
+    cluster: &mut Cluster,
+    api: &Api,
+    settle: Duration,
+    upgrade_to: Option<u32>,
+) -> Result<()> {
     let next = next_binary()?;
     cluster.use_binary(&next);
     for id in 1..=3 {
-        cluster.stop(id, NODE_MAX).await?;
+        cluster.stop(id, NODE_TIMEOUT).await?;
         cluster.spawn(id)?;
-        cluster.ready(id, api, NODE_MAX).await?;
-        tracing::info!(node = id, "runs the next build");
+        cluster.ready(id, api, NODE_TIMEOUT).await?;
+        tracing::info!(node = id, "restarted on the next build");
         if let (1, Some(to)) = (id, upgrade_to) {
             let refused = admin(&next, &cluster.grpc(1)?, &format!("cluster upgrade --to {to}"))?;
-            let told = String::from_utf8_lossy(&refused.stderr).into_owned();
+            let output = String::from_utf8_lossy(&refused.stderr).into_owned();
             ensure!(
-                !refused.status.success() && told.contains(CODE),
-                "half a roll was enough to upgrade: {told}"
+                !refused.status.success() && output.contains(VERSION_ERROR),
+                "the upgrade was not refused while old builds were running: {output}"
             );
         }
         tokio::time::sleep(settle).await;
@@ -76,44 +82,44 @@ pub(super) async fn upgrade(to: u32, cluster: &mut Cluster, settle: Duration) ->
     let done = admin(&next, &grpc, &format!("cluster upgrade --to {to}"))?;
     ensure!(
         done.status.success(),
-        "no upgrade: {}",
+        "the cluster upgrade failed: {}",
         String::from_utf8_lossy(&done.stderr)
     );
     tokio::time::sleep(settle).await;
     for id in 1..=3 {
-        let told = admin(&next, &cluster.grpc(id)?, "--json cluster version")?;
-        let told: serde_json::Value = serde_json::from_slice(&told.stdout).context("cluster version")?;
+        let output = admin(&next, &cluster.grpc(id)?, "--json cluster version")?;
+        let output: serde_json::Value = serde_json::from_slice(&output.stdout).context("cluster version")?;
         ensure!(
-            told["cluster_version"] == to,
-            "node {id} doesn't know of the upgrade: {told}"
+            output["cluster_version"] == to,
+            "node {id} does not report the new cluster version: {output}"
         );
     }
     Ok(())
 }
 
-/// Two auctions that show by which rules they are judged.
-pub(super) struct Trial {
+/// Two auctions, started before and after the upgrade, that reveal which rules version applies to each.
+pub(super) struct RulesProbe {
     seller: Api,
     bidder: Api,
     before: String,
     after: String,
 }
 
-impl Trial {
-    /// The first goes live before anything is rolled.
-    pub(super) async fn open(api: &Api, seed: u64) -> Result<Trial> {
+impl RulesProbe {
+    /// Starts the first auction. Call it before the upgrade.
+    pub(super) async fn open(api: &Api, seed: u64) -> Result<RulesProbe> {
         let (seller, bidder) = (
             api.guest("trial seller", Role::Seller).await?,
             api.guest("trial", Role::Bidder).await?,
         );
-        let trial = Trial {
+        let probe = RulesProbe {
             seller: api.with_token(&seller.token),
             bidder: api.with_token(&bidder.token),
             before: format!("trial-{seed}-before"),
             after: format!("trial-{seed}-after"),
         };
-        trial.start(&trial.before).await?;
-        Ok(trial)
+        probe.start(&probe.before).await?;
+        Ok(probe)
     }
 
     async fn start(&self, id: &str) -> Result<()> {
@@ -132,8 +138,8 @@ impl Trial {
         Ok(())
     }
 
-    /// A bid of more than a thousand times the least next one.
-    async fn jump(&self, id: &str) -> Result<Option<String>> {
+    /// Bids more than a thousand times the minimum. Returns the rejection code, if any.
+    async fn oversized_bid(&self, id: &str) -> Result<Option<String>> {
         match self.bidder.bid(id, 200_000, "jump").await {
             Ok(verdict) => Ok((!verdict.ok).then(|| verdict.code.unwrap_or_default())),
             Err(ApiError::Refused(problem)) => Ok(Some(problem.code)),
@@ -141,36 +147,36 @@ impl Trial {
         }
     }
 
-    /// After the upgrade: the old auction has the old rules, a new one the new, on all replicas alike.
+    /// Checks that the old auction keeps the old rules, that a new one has the new rules, and that replicas agree.
     pub(super) async fn finish(self, api: &Api) -> Result<()> {
-        let old = self.jump(&self.before).await?;
+        let old = self.oversized_bid(&self.before).await?;
         ensure!(
             old.is_none(),
-            "an auction that went live by the first rules refused a bid: {old:?}"
+            "an auction started under the old rules rejected an oversized bid: {old:?}"
         );
         self.start(&self.after).await?;
-        let new = self.jump(&self.after).await?;
+        let new = self.oversized_bid(&self.after).await?;
         ensure!(
             new.as_deref() == Some("too_big"),
-            "an auction by the second rules took a jump: {new:?}"
+            "an auction started under the new rules did not reject an oversized bid as too_big: {new:?}"
         );
         for id in [&self.before, &self.after] {
-            equal(api, id).await?;
+            wait_for_convergence(api, id).await?;
         }
-        tracing::info!("old rules for old auctions, new ones for new: the same on all replicas");
+        tracing::info!("each auction follows its own rules version on all replicas");
         Ok(())
     }
 }
 
 /// Waits until all replicas export the same events, hashes included.
-async fn equal(api: &Api, id: &str) -> Result<()> {
-    let until = Instant::now() + EQUAL_MAX;
+async fn wait_for_convergence(api: &Api, id: &str) -> Result<()> {
+    let until = Instant::now() + CONVERGENCE_TIMEOUT;
     loop {
         let mut logs = Vec::new();
         for node in 0..api.nodes().len() {
             let text = api.pinned(node).export(id, true).await?;
             let lines: Vec<String> = text.lines().skip(1).map(str::to_owned).collect();
-            // The last line says whose export it is.
+            // The last line identifies the exporting node.
             logs.push(
                 lines
                     .split_last()
@@ -188,89 +194,97 @@ async fn equal(api: &Api, id: &str) -> Result<()> {
     }
 }
 
-/// The old build finds neither its folder nor a way in.
-pub(super) async fn refuse_old(cluster: &mut Cluster, api: &Api) -> Result<()> {
+/// Checks that the old build can neither open an upgraded data directory nor join the cluster.
+pub(super) async fn check_downgrade_refused(cluster: &mut Cluster, api: &Api) -> Result<()> {
     let (old, next) = (cluster::binary()?, next_binary()?);
-    let (settings, log) = cluster.files(3)?;
-    let said = std::fs::read_to_string(&log)?.len();
-    cluster.stop(3, NODE_MAX).await?;
+    let (config_path, log) = cluster.files(3)?;
+    let log_offset = std::fs::read_to_string(&log)?.len();
+    cluster.stop(3, NODE_TIMEOUT).await?;
     cluster.use_binary(&old);
     cluster.spawn(3)?;
     let status = cluster
-        .ended(3, NODE_MAX)
+        .ended(3, NODE_TIMEOUT)
         .await
-        .context("the old build went on with a newer folder")?;
-    let told = std::fs::read_to_string(&log)?;
+        .context("the old build kept running on a newer data directory")?;
+    let output = std::fs::read_to_string(&log)?;
     ensure!(
-        !status.success() && told[said..].contains(CODE),
-        "the old build ended ({status}) without saying why"
+        !status.success() && output[log_offset..].contains(VERSION_ERROR),
+        "the old build exited ({status}) without reporting the version mismatch"
     );
     cluster.use_binary(&next);
     cluster.spawn(3)?;
-    cluster.ready(3, api, NODE_MAX).await?;
-    newcomer(&old, &settings, &cluster.grpc(1)?)
+    cluster.ready(3, api, NODE_TIMEOUT).await?;
+    check_join_refused(&old, &config_path, &cluster.grpc(1)?)
 }
 
-/// A fourth node of the old build asks to join.
-fn newcomer(old: &Path, like: &Path, by: &str) -> Result<()> {
-    let home = like.parent().and_then(Path::parent).context("a folder")?.join("node4");
-    std::fs::create_dir_all(&home)?;
+/// Checks that a fourth node running the old build is refused.
+fn check_join_refused(old: &Path, other_config: &Path, seed_node: &str) -> Result<()> {
+    let node_dir = other_config
+        .parent()
+        .and_then(Path::parent)
+        .context("the node has no parent directory")?
+        .join("node4");
+    std::fs::create_dir_all(&node_dir)?;
     let text = format!(
         "[node]\nid = 4\nzone = \"d\"\nregion = \"tokyo\"\ndir = {}\n[http]\nlisten = \"127.0.0.1:0\"\n[grpc]\nlisten = \"127.0.0.1:0\"\n\
-         [cluster]\nsecret = \"{}\"\njoin = \"{by}\"\n",
-        toml::Value::String(home.join("data").display().to_string()),
+         [cluster]\nsecret = \"{}\"\njoin = \"{seed_node}\"\n",
+        toml::Value::String(node_dir.join("data").display().to_string()),
         "5b".repeat(32),
     );
-    let settings = home.join("node.toml");
-    std::fs::write(&settings, text)?;
+    let config_path = node_dir.join("node.toml");
+    std::fs::write(&config_path, text)?;
     let out = Command::new(old)
         .args(["node", "--config"])
-        .arg(&settings)
+        .arg(&config_path)
         .args(["--die-with", &std::process::id().to_string()])
         .stdin(Stdio::null())
         .output()?;
-    let told = String::from_utf8_lossy(&out.stderr).into_owned() + &String::from_utf8_lossy(&out.stdout);
+    let output = String::from_utf8_lossy(&out.stderr).into_owned() + &String::from_utf8_lossy(&out.stdout);
     ensure!(
-        !out.status.success() && told.contains(CODE),
-        "a newcomer of the old build ({}) was told: {told}",
+        !out.status.success() && output.contains(VERSION_ERROR),
+        "joining with the old build did not fail with a version mismatch ({}): {output}",
         out.status
     );
-    tracing::info!("the old build is refused, by its folder and by the cluster");
+    tracing::info!("the old build refuses the data directory and cannot join the cluster");
     Ok(())
 }
 
-/// How bids fared that met a node on its way out.
-pub(super) struct Bids {
+/// How many bids of a history needed retries or got no verdict.
+pub(super) struct BidCounts {
     /// Distinct bids.
     pub(super) bids: usize,
-    /// Of those, bids that had to be sent again by their bidder.
-    pub(super) again: usize,
+    /// Bids with more than one attempt.
+    pub(super) retried: usize,
     /// Bids that never got a verdict.
-    pub(super) never: usize,
+    pub(super) unanswered: usize,
 }
 
-impl fmt::Display for Bids {
+impl fmt::Display for BidCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Bids { bids, again, never } = self;
+        let BidCounts {
+            bids,
+            retried,
+            unanswered,
+        } = self;
         write!(
             f,
-            "bids: {bids}, of which {again} were sent again by their bidder, and {never} got no verdict"
+            "bids: {bids}, of which {retried} were retried and {unanswered} got no verdict"
         )
     }
 }
 
-/// Counts by (auction, bidder, id): all attempts at one bid are one bid.
-pub(super) fn failed_bids(history: &History) -> Bids {
+/// Counts bids by (auction, bidder, idempotency key), so that retries count once.
+pub(super) fn failed_bids(history: &History) -> BidCounts {
     let mut keys = BTreeMap::new();
     let mut bids: BTreeMap<_, (usize, bool)> = BTreeMap::new();
     for record in &history.records {
-        match &record.is {
-            Record::Inv(inv) if inv.f == "bid" => {
+        match &record.record {
+            Record::Invocation(inv) if inv.f == "bid" => {
                 let key = (inv.a.clone(), inv.bidder.clone(), inv.idem.clone());
                 bids.entry(key.clone()).or_default().0 += 1;
                 keys.insert(inv.op, key);
             }
-            Record::Ret(ret) => {
+            Record::Completion(ret) => {
                 let no_verdict = matches!(ret.code.as_deref(), Some("timeout" | "unavailable" | "busy"));
                 if let Some(bid) = keys.get(&ret.op).and_then(|key| bids.get_mut(key)) {
                     bid.1 |= ret.st != "unk" && !no_verdict;
@@ -279,9 +293,9 @@ pub(super) fn failed_bids(history: &History) -> Bids {
             _ => {}
         }
     }
-    Bids {
+    BidCounts {
         bids: bids.len(),
-        again: bids.values().filter(|bid| bid.0 > 1).count(),
-        never: bids.values().filter(|bid| !bid.1).count(),
+        retried: bids.values().filter(|bid| bid.0 > 1).count(),
+        unanswered: bids.values().filter(|bid| !bid.1).count(),
     }
 }

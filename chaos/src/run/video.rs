@@ -1,16 +1,17 @@
-//! The video of a run: a seller who publishes a clip by WHIP, viewers by WHEP at every node, and a line for every picture.
+//! The video workload: a seller publishes a clip over WHIP, viewers watch over WHEP at every node, and each received
+//! frame is recorded.
 //!
 //! ```text
-//!   Publisher --WHIP--> a node ~~> nodes --WHEP--> Viewers (at each node) --> med {n, src_t, node}
-//!       '-- when picture n was sent (Reel) -------------------------------------------^
+//!   Publisher --WHIP--> origin ~~> other nodes --WHEP--> Viewers --> med {n, src_t, node}
+//!       '-- send time of frame n (SendTimes) ----------------------------^
 //! ```
 //!
-//! Seller and viewers go elsewhere by themselves when their node dies, as the page does. A picture is known by the number
-//! that the publisher puts into it (15 bits; which of all pictures it is, the reel knows). Each try to publish is written as
-//! an operation, because C12 must know where the seller is: `f` = admin, `arg` = publish, `node`; and `unpublish` at the end.
+//! Publisher and viewers fail over to another node by themselves, as the web client does. The publisher puts a 15-bit
+//! number into each frame, which `SendTimes` unwraps. C12 needs to know the origin, so each publish attempt is recorded
+//! as an operation (`f` = admin, `arg` = publish, `node`), with an `unpublish` at the end.
 //!
-//! Deliberately absent: decoding (a whole picture is one whose packets all came), and the show's own log: its `stream`
-//! events have no form in the history, and nobody bids on it.
+//! Frames are not decoded: one is complete when all its packets have arrived. The broadcast's auction is not dumped,
+//! because nobody bids on it and the history format has no `stream` events.
 
 use super::{Plan, Recorder, plan};
 use crate::harness::clock;
@@ -23,7 +24,7 @@ use client::{
     },
     wire::NewAuction,
 };
-use judge::history::{Inv, Med, Nanos, Record, Ret};
+use judge::history::{Completion, Invocation, Nanos, Record, VideoFrame};
 use parking_lot::Mutex;
 use std::{
     sync::{
@@ -33,13 +34,13 @@ use std::{
     time::Duration,
 };
 
-/// A stream that takes longer than this to reach all viewers at the start has failed.
-const FAILED: Duration = Duration::from_secs(20);
-/// The show goes on this long after the people, so that its close disturbs nobody.
-const ENCORE_MS: u64 = 10_000;
+/// Time allowed for the first frame to reach each viewer.
+const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(20);
+/// The broadcast's auction outlasts the workload by this much, so that its close does not interrupt the video.
+const EXTRA_DURATION_MS: u64 = 10_000;
 
-/// A seller on the air and who watches.
-pub(crate) struct Show {
+/// A publisher and its viewers.
+pub(crate) struct Broadcast {
     a: String,
     publisher: Publisher,
     viewers: Vec<Viewer>,
@@ -47,26 +48,26 @@ pub(crate) struct Show {
     recorder: Arc<Recorder>,
 }
 
-impl Show {
-    /// The node that has the seller's stream.
+impl Broadcast {
+    /// The node that receives the seller's stream.
     pub(crate) fn origin(&self) -> Option<u64> {
         Some(self.origin.load(Ordering::Relaxed)).filter(|node| *node > 0)
     }
 
-    /// The seller stops, and everyone leaves.
+    /// Stops the publisher and the viewers.
     pub(crate) async fn finish(self) {
-        let called = self
+        let pending = self
             .recorder
-            .call(self.recorder.person(), verb(&self.a, "unpublish", None));
+            .invoke(self.recorder.new_process(), admin_op(&self.a, "unpublish", None));
         self.publisher.stop().await;
-        self.recorder.answer(called, answer("ok"));
+        self.recorder.complete(pending, completion("ok"));
         for viewer in self.viewers {
             viewer.stop().await;
         }
     }
 }
 
-/// A show on the air, with all its viewers watching.
+/// Starts the broadcast and waits until every viewer has received a frame.
 pub(crate) async fn start(
     plan: &Plan,
     video: &plan::Video,
@@ -74,7 +75,7 @@ pub(crate) async fn start(
     nodes: Vec<String>,
     api: &Api,
     recorder: &Arc<Recorder>,
-) -> Result<Show> {
+) -> Result<Broadcast> {
     let seller = api.guest("presenter", Role::Seller).await?;
     let a = format!("{}-{seed}-video", plan.name);
     let new = NewAuction {
@@ -82,29 +83,29 @@ pub(crate) async fn start(
         title: "The show".into(),
         currency: "KRW".into(),
         start_price: plan.rule.start_price,
-        duration_ms: plan.seconds * 1000 + ENCORE_MS,
+        duration_ms: plan.seconds * 1000 + EXTRA_DURATION_MS,
         guests: Some(true),
         ..NewAuction::default()
     };
     let presenter = api.with_token(&seller.token);
     presenter.create(&new).await?;
     presenter.start(&a).await?;
-    let reel = Arc::new(Reel::default());
-    let whip = Arc::new(Whip {
-        places: Places::new(&nodes, "whip", &a, Some(&seller.token), 0)?,
+    let send_times = Arc::new(SendTimes::default());
+    let whip = Arc::new(RecordedWhip {
+        endpoints: FailoverSignal::new(&nodes, "whip", &a, Some(&seller.token), 0)?,
         a: a.clone(),
-        p: AtomicU64::new(recorder.person()),
+        p: AtomicU64::new(recorder.new_process()),
         recorder: recorder.clone(),
     });
-    let (sent, origin) = (reel.clone(), whip.places.at.clone());
+    let (sent, origin) = (send_times.clone(), whip.endpoints.at.clone());
     let options = PublisherOptions {
-        on_picture: Some(OnPicture::new(move |picture: Picture| {
-            sent.sent(picture.number.unwrap_or(0), clock::at(picture.at));
+        on_picture: Some(OnPicture::new(move |frame: Picture| {
+            sent.sent(frame.number.unwrap_or(0), clock::at(frame.at));
         })),
         ..PublisherOptions::default()
     };
     let publisher = Publisher::start(options, whip)?;
-    let mut show = Show {
+    let mut broadcast = Broadcast {
         a,
         publisher,
         viewers: Vec::new(),
@@ -112,26 +113,34 @@ pub(crate) async fn start(
         recorder: recorder.clone(),
     };
     for n in 0..nodes.len() * video.viewers_per_node as usize {
-        show.viewers.push(watch(&show.a, &nodes, n, &reel, recorder)?);
+        broadcast
+            .viewers
+            .push(start_viewer(&broadcast.a, &nodes, n, &send_times, recorder)?);
     }
-    for viewer in &show.viewers {
+    for viewer in &broadcast.viewers {
         let mut seen = viewer.seen();
-        let first = tokio::time::timeout(FAILED, seen.wait_for(|seen| seen.frames > 0)).await;
-        first.context("a viewer saw no picture at the start")??;
+        let first = tokio::time::timeout(FIRST_FRAME_TIMEOUT, seen.wait_for(|seen| seen.frames > 0)).await;
+        first.context("a viewer received no first frame")??;
     }
-    Ok(show)
+    Ok(broadcast)
 }
 
-fn watch(a: &str, nodes: &[String], first: usize, reel: &Arc<Reel>, recorder: &Arc<Recorder>) -> Result<Viewer> {
-    let whep = Arc::new(Places::new(nodes, "whep", a, None, first)?);
-    let (p, a, at) = (recorder.person(), a.to_owned(), whep.at.clone());
-    let (reel, recorder) = (reel.clone(), recorder.clone());
-    let write = move |picture: Picture| {
-        let Some((n, src_t)) = picture.number.and_then(|number| reel.find(number)) else {
+fn start_viewer(
+    a: &str,
+    nodes: &[String],
+    first: usize,
+    send_times: &Arc<SendTimes>,
+    recorder: &Arc<Recorder>,
+) -> Result<Viewer> {
+    let whep = Arc::new(FailoverSignal::new(nodes, "whep", a, None, first)?);
+    let (p, a, at) = (recorder.new_process(), a.to_owned(), whep.at.clone());
+    let (send_times, recorder) = (send_times.clone(), recorder.clone());
+    let write = move |frame: Picture| {
+        let Some((n, src_t)) = frame.number.and_then(|number| send_times.find(number)) else {
             return;
         };
-        let (t, a, node) = (clock::at(picture.at), a.clone(), at.load(Ordering::Relaxed));
-        recorder.write(&Record::Med(Med {
+        let (t, a, node) = (clock::at(frame.at), a.clone(), at.load(Ordering::Relaxed));
+        recorder.write(&Record::VideoFrame(VideoFrame {
             t,
             p,
             a,
@@ -147,60 +156,60 @@ fn watch(a: &str, nodes: &[String], first: usize, reel: &Arc<Reel>, recorder: &A
     Ok(Viewer::start(options, whep))
 }
 
-fn verb(a: &str, arg: &str, node: Option<u64>) -> Inv {
-    Inv {
+fn admin_op(a: &str, arg: &str, node: Option<u64>) -> Invocation {
+    Invocation {
         f: "admin".into(),
         a: a.into(),
         arg: Some(arg.into()),
         node,
-        ..Inv::default()
+        ..Invocation::default()
     }
 }
 
-fn answer(st: &str) -> Ret {
-    Ret {
+fn completion(st: &str) -> Completion {
+    Completion {
         st: st.into(),
-        ..Ret::default()
+        ..Completion::default()
     }
 }
 
-/// The same endpoint at every node, tried in turn.
-struct Places {
+/// A WHIP or WHEP endpoint that fails over to the next node after an error.
+struct FailoverSignal {
     signals: Vec<HttpSignal>,
     next: AtomicU64,
-    /// The node that answered last; 0: none did.
+    /// The node that last accepted an offer, or 0.
     at: Arc<AtomicU64>,
 }
 
-impl Places {
-    fn new(nodes: &[String], what: &str, a: &str, token: Option<&str>, first: usize) -> Result<Places> {
+impl FailoverSignal {
+    fn new(nodes: &[String], what: &str, a: &str, token: Option<&str>, first: usize) -> Result<FailoverSignal> {
         let signal = |node: &String| HttpSignal::new(vec![format!("{node}/{what}/{a}")], token.map(Into::into));
-        Ok(Places {
+        Ok(FailoverSignal {
             signals: nodes.iter().map(signal).collect::<Result<_, _>>()?,
             next: AtomicU64::new(first as u64),
             at: Arc::default(),
         })
     }
 
-    fn place(&self) -> usize {
+    fn current(&self) -> usize {
         self.next.load(Ordering::Relaxed) as usize % self.signals.len()
     }
 }
 
 #[async_trait]
-impl Signal for Places {
+impl Signal for FailoverSignal {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
-        let place = self.place();
-        let answered = self.signals[place].offer(sdp).await;
-        match &answered {
-            Ok(_) => self.at.store(place as u64 + 1, Ordering::Relaxed),
+        let current = self.current();
+        let result = self.signals[current].offer(sdp).await;
+        match &result {
+            Ok(_) => self.at.store(current as u64 + 1, Ordering::Relaxed),
             Err(_) => self.left(),
         }
-        answered
+        result
     }
 
     async fn end(&self, session: &str) {
-        self.signals[self.place()].end(session).await;
+        self.signals[self.current()].end(session).await;
     }
 
     fn left(&self) {
@@ -208,66 +217,66 @@ impl Signal for Places {
     }
 }
 
-/// WHIP, with each try written down.
-struct Whip {
-    places: Places,
+/// A WHIP endpoint that records each attempt in the history.
+struct RecordedWhip {
+    endpoints: FailoverSignal,
     a: String,
-    /// The seller's number; another after a try whose outcome is unknown.
+    /// The seller's process, replaced after each unknown outcome.
     p: AtomicU64,
     recorder: Arc<Recorder>,
 }
 
 #[async_trait]
-impl Signal for Whip {
+impl Signal for RecordedWhip {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
-        let node = self.places.place() as u64 + 1;
+        let node = self.endpoints.current() as u64 + 1;
         let p = self.p.load(Ordering::Relaxed);
-        let called = self.recorder.call(p, verb(&self.a, "publish", Some(node)));
-        let answered = self.places.offer(sdp).await;
-        let st = if answered.is_ok() { "ok" } else { "unk" };
-        self.recorder.answer(called, answer(st));
-        if answered.is_err() {
-            self.p.store(self.recorder.person(), Ordering::Relaxed);
+        let pending = self.recorder.invoke(p, admin_op(&self.a, "publish", Some(node)));
+        let result = self.endpoints.offer(sdp).await;
+        let st = if result.is_ok() { "ok" } else { "unk" };
+        self.recorder.complete(pending, completion(st));
+        if result.is_err() {
+            self.p.store(self.recorder.new_process(), Ordering::Relaxed);
         }
-        answered
+        result
     }
 
     async fn end(&self, session: &str) {
-        self.places.end(session).await;
+        self.endpoints.end(session).await;
     }
 
     fn left(&self) {
-        self.places.left();
+        self.endpoints.left();
     }
 }
 
-/// When each picture was sent: what a number of 15 bits stands for.
+/// The send time of every frame, indexed by its full frame number.
 #[derive(Default)]
-struct Reel(Mutex<Vec<Nanos>>);
+struct SendTimes(Mutex<Vec<Nanos>>);
 
-impl Reel {
-    /// The next picture was sent, or the newest again.
+impl SendTimes {
+    /// Records the next frame, or a resend of the latest one.
     fn sent(&self, number: u16, t: Nanos) {
         let mut times = self.0.lock();
-        let newest = times.len().checked_sub(1).map(low);
+        let newest = times.len().checked_sub(1).map(wire_number);
         match times.last_mut() {
             Some(last) if newest == Some(number) => *last = t,
             _ => times.push(t),
         }
     }
 
-    /// Which picture a number is, and when it was sent: the newest that has it.
+    /// The full number and send time of the latest frame with this 15-bit number.
     fn find(&self, number: u16) -> Option<(u64, Nanos)> {
         let times = self.0.lock();
         let newest = times.len().checked_sub(1)?;
-        let back = usize::from(low(newest).wrapping_sub(number) & 0x7fff);
+        let back = usize::from(wire_number(newest).wrapping_sub(number) & 0x7fff);
         let n = newest.checked_sub(back)?;
         Some((n as u64, times[n]))
     }
 }
 
-/// A picture's number on the wire.
-fn low(n: usize) -> u16 {
+/// The 15 bits of a frame number that are transmitted.
+fn wire_number(n: usize) -> u16 {
     (n & 0x7fff) as u16
 }
 
@@ -276,21 +285,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_of_15_bits_is_the_newest_picture_that_has_it() {
-        let reel = Reel::default();
-        assert_eq!(reel.find(0), None);
+    fn a_wrapped_number_resolves_to_the_latest_frame() {
+        let send_times = SendTimes::default();
+        assert_eq!(send_times.find(0), None);
         for n in 0..40_000 {
-            reel.sent(low(n), n as Nanos);
+            send_times.sent(wire_number(n), n as Nanos);
         }
-        // The newest was sent again: it keeps its place.
-        reel.sent(low(39_999), 50_000);
+        // Resending the latest frame does not advance the numbering.
+        send_times.sent(wire_number(39_999), 50_000);
         for (number, found) in [
-            (low(39_999), Some((39_999, 50_000))),
-            (low(39_990), Some((39_990, 39_990))),
-            // A number that isn't given yet this time round is of the round before.
-            (low(40_000), Some((40_000 - 0x8000, 40_000 - 0x8000))),
+            (wire_number(39_999), Some((39_999, 50_000))),
+            (wire_number(39_990), Some((39_990, 39_990))),
+            // A number not yet reached in this cycle belongs to the previous one.
+            (wire_number(40_000), Some((40_000 - 0x8000, 40_000 - 0x8000))),
         ] {
-            assert_eq!(reel.find(number), found, "{number}");
+            assert_eq!(send_times.find(number), found, "{number}");
         }
     }
 }

@@ -1,24 +1,24 @@
-//! Viewers of a run: each follows one auction on its own socket, reconnects now and then, and writes down what it gets.
+//! Event viewers. Each follows one auction on its own WebSocket, reconnects at random and records what it receives.
 
-use super::{Plan, Recorder, workload::House};
+use super::{Plan, Recorder, workload::SharedAuctions};
 use crate::harness::clock;
 use client::{Dice, Notice, Notices, Socket, SocketOptions, wire::Event};
-use judge::history::{Evt, Nanos, Record, Sub};
+use judge::history::{Nanos, Record, Subscription, ViewerEvent};
 use std::{sync::Arc, time::Duration};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// How long viewers stay after the dump: the last events are on their way.
+/// How long viewers stay connected after the dump, to receive the last events.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// All viewers.
-pub(crate) struct Watchers {
+/// The tasks of all viewers.
+pub(crate) struct EventViewers {
     tasks: JoinSet<()>,
     done: CancellationToken,
 }
 
-impl Watchers {
-    /// Everyone goes home.
+impl EventViewers {
+    /// Waits for the last events, then stops the viewers.
     pub(crate) async fn finish(mut self) {
         tokio::time::sleep(LINGER).await;
         self.done.cancel();
@@ -28,100 +28,108 @@ impl Watchers {
 
 pub(crate) fn start(
     plan: &Plan,
-    house: &Arc<House>,
+    auctions: &Arc<SharedAuctions>,
     nodes: Vec<String>,
     recorder: &Arc<Recorder>,
     seed: u64,
     stop: &CancellationToken,
-) -> Watchers {
+) -> EventViewers {
     let (mut tasks, done) = (JoinSet::new(), CancellationToken::new());
-    let dice = Dice::new(seed);
-    for (n, a) in house.ids().into_iter().enumerate() {
+    let rng = Dice::new(seed);
+    for (n, a) in auctions.ids().into_iter().enumerate() {
         for v in 0..plan.people.viewers {
-            let mut dice = dice.fork(1_000 + n as u64 * 100 + v);
+            let mut rng = rng.fork(1_000 + n as u64 * 100 + v);
             let options = SocketOptions {
                 nodes: nodes.clone(),
                 first: (n as u64 + v) as usize,
-                seed: dice.roll(),
+                seed: rng.roll(),
                 ..SocketOptions::default()
             };
             let (socket, notices) = Socket::open(options);
-            let book = Book {
-                p: recorder.person(),
+            let viewer = ViewerRecorder {
+                p: recorder.new_process(),
                 a: a.clone(),
                 sub: None,
                 seen: 0,
                 recorder: recorder.clone(),
-                house: house.clone(),
+                auctions: auctions.clone(),
             };
-            let every = plan.people.reconnect_ms;
-            tasks.spawn(follow(socket, notices, book, every, dice, stop.clone(), done.clone()));
+            let reconnect_ms = plan.people.reconnect_ms;
+            tasks.spawn(follow(
+                socket,
+                notices,
+                viewer,
+                reconnect_ms,
+                rng,
+                stop.clone(),
+                done.clone(),
+            ));
         }
     }
-    Watchers { tasks, done }
+    EventViewers { tasks, done }
 }
 
 async fn follow(
     socket: Socket,
     mut notices: Notices,
-    mut book: Book,
-    every: [u64; 2],
-    mut dice: Dice,
+    mut viewer: ViewerRecorder,
+    reconnect_ms: [u64; 2],
+    mut rng: Dice,
     stop: CancellationToken,
     done: CancellationToken,
 ) {
-    socket.join(&book.a).await;
-    let mut next = tokio::time::Instant::now() + Duration::from_millis(dice.between(every[0], every[1]));
+    socket.join(&viewer.a).await;
+    let mut next = tokio::time::Instant::now() + Duration::from_millis(rng.between(reconnect_ms[0], reconnect_ms[1]));
     loop {
         tokio::select! {
             () = done.cancelled() => return,
             () = tokio::time::sleep_until(next), if !stop.is_cancelled() => {
-                next = tokio::time::Instant::now() + Duration::from_millis(dice.between(every[0], every[1]));
+                next = tokio::time::Instant::now() + Duration::from_millis(rng.between(reconnect_ms[0], reconnect_ms[1]));
                 socket.reconnect().await;
             }
             notice = notices.recv() => match notice {
-                Some(notice) => book.take(&notice),
+                Some(notice) => viewer.handle(&notice),
                 None => return,
             },
         }
     }
 }
 
-/// One viewer's writing.
-struct Book {
+/// Turns one viewer's socket notifications into history records.
+struct ViewerRecorder {
     p: u64,
     a: String,
     sub: Option<u64>,
     seen: u64,
     recorder: Arc<Recorder>,
-    house: Arc<House>,
+    auctions: Arc<SharedAuctions>,
 }
 
-impl Book {
-    /// The connection ended at `t`: when the socket left it, not when we come to read of it.
+impl ViewerRecorder {
+    /// Records the end of the connection. `t` is when the socket closed, not when the notification was read.
     fn close(&mut self, t: Nanos) {
         if let Some(sub) = self.sub.take() {
             let (p, a) = (self.p, self.a.clone());
-            self.recorder.write(&Record::Sub(Sub {
+            self.recorder.write(&Record::Subscription(Subscription {
                 t,
                 p,
                 sub,
                 a,
                 ev: "close".into(),
-                ..Sub::default()
+                ..Subscription::default()
             }));
         }
     }
 
-    fn take(&mut self, notice: &Notice) {
+    fn handle(&mut self, notice: &Notice) {
         match notice {
             Notice::Joining { from, at, .. } => {
                 let t = clock::at(*at);
                 self.close(t);
-                let sub = self.recorder.sub();
+                let sub = self.recorder.new_connection();
                 let (p, a) = (self.p, self.a.clone());
                 let from = from.map_or(0, |position| position.offset);
-                self.recorder.write(&Record::Sub(Sub {
+                self.recorder.write(&Record::Subscription(Subscription {
                     t,
                     p,
                     sub,
@@ -133,19 +141,19 @@ impl Book {
                 self.sub = Some(sub);
             }
             Notice::Lost { at, .. } => self.close(clock::at(*at)),
-            // Version 0 is an auction that isn't open yet: nothing was seen.
+            // Version 0 is an auction that has not opened yet, and is not recorded.
             Notice::Snap {
                 position, auction, at, ..
             } if position.offset > 0 => {
-                self.house.saw(auction);
+                self.auctions.observe_snapshot(auction);
                 let (h, ct, dl) = (auction.h.clone(), Some(auction.ct), auction.ends_at);
-                let evt = Evt {
+                let evt = ViewerEvent {
                     seq: position.offset,
                     ty: "snap".into(),
                     h,
                     ct,
                     dl,
-                    ..Evt::default()
+                    ..ViewerEvent::default()
                 };
                 self.write(clock::at(*at), evt);
             }
@@ -153,13 +161,13 @@ impl Book {
             Notice::Chat { line, at, .. } => {
                 let (chat_epoch, cseq) = (Some(line.chat_epoch), Some(line.cseq));
                 let (bidder, idem) = (Some(line.from.clone()), Some(line.id.clone()));
-                let evt = Evt {
+                let evt = ViewerEvent {
                     ty: "chat".into(),
                     chat_epoch,
                     cseq,
                     bidder,
                     idem,
-                    ..Evt::default()
+                    ..ViewerEvent::default()
                 };
                 self.write(clock::at(*at), evt);
             }
@@ -168,17 +176,17 @@ impl Book {
     }
 
     fn event(&mut self, event: &Event, t: Nanos) {
-        self.house.heard(&self.a, event);
+        self.auctions.observe_event(&self.a, event);
         if event.ty == "held" {
             self.recorder
-                .held(t, self.house.shard(&self.a), event.ct, event.dms.unwrap_or(0));
+                .record_stall(t, self.auctions.shard(&self.a), event.ct, event.dms.unwrap_or(0));
         }
         let log = super::dump::log(event);
         let (amt, bidder) = (log.amt, Some(log.bidder));
         let (ct, dl, dms) = (Some(log.ct), Some(log.dl), log.dms);
         self.write(
             t,
-            Evt {
+            ViewerEvent {
                 seq: log.seq,
                 ty: log.ty,
                 h: log.h,
@@ -187,16 +195,16 @@ impl Book {
                 ct,
                 dl,
                 dms,
-                ..Evt::default()
+                ..ViewerEvent::default()
             },
         );
     }
 
-    fn write(&mut self, t: i64, evt: Evt) {
-        // What was on its way when we left was not got.
+    fn write(&mut self, t: i64, evt: ViewerEvent) {
+        // Ignore events that arrive after the connection was closed.
         let Some(sub) = self.sub else { return };
         self.seen = self.seen.max(evt.seq);
-        self.recorder.write(&Record::Evt(Evt {
+        self.recorder.write(&Record::ViewerEvent(ViewerEvent {
             t,
             p: self.p,
             sub,

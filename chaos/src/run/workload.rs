@@ -1,11 +1,11 @@
-//! The people of a run: a seller who opens the auctions, bidders over WebSocket and HTTP, readers, chatters.
+//! The workload of a run: a seller, bidders over WebSocket and HTTP, readers and chatters.
 //!
-//! Each is one sequential client. Every act is written just before it is sent and just after its answer is understood;
-//! after an unknown outcome the person comes back under another number and asks again with the same id.
+//! Each client is sequential, and records every operation just before sending it and just after parsing the response.
+//! After an unknown outcome it continues under a new process id, and a bidder retries with the same idempotency key.
 
 mod shared_state;
 
-pub(crate) use shared_state::House;
+pub(crate) use shared_state::SharedAuctions;
 
 use super::{Plan, Recorder};
 use anyhow::Result;
@@ -13,31 +13,36 @@ use client::{
     Api, ApiError, BidError, Dice, Notice, Role, Session, Socket, SocketOptions,
     wire::{Auction, NewAuction, Rush, Verdict},
 };
-use judge::history::{Inv, Ret};
+use judge::history::{Completion, Invocation};
 use std::{sync::Arc, time::Duration};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// How often one bid is asked again before its bidder lets it go.
-const REPEATS_MAX: u32 = 4;
+/// Attempts per bid before the bidder gives up.
+const MAX_ATTEMPTS: u32 = 4;
 
-/// Everyone who acts.
-pub(crate) struct Crowd(JoinSet<()>);
+/// The tasks of all clients.
+pub(crate) struct Workload(JoinSet<()>);
 
-impl Crowd {
-    /// Until the last of them has its last answer.
+impl Workload {
+    /// Waits until every client has finished its last operation.
     pub(crate) async fn wait(mut self) {
         while self.0.join_next().await.is_some() {}
     }
 }
 
 /// Creates and starts the plan's auctions.
-pub(crate) async fn open(plan: &Plan, api: &Api, recorder: &Arc<Recorder>, seed: u64) -> Result<Arc<House>> {
+pub(crate) async fn create_auctions(
+    plan: &Plan,
+    api: &Api,
+    recorder: &Arc<Recorder>,
+    seed: u64,
+) -> Result<Arc<SharedAuctions>> {
     let seller = api.guest("seller", Role::Seller).await?;
     let api = api.with_token(&seller.token);
     let rule = &plan.rule;
-    let p = recorder.person();
-    let mut auctions = Vec::new();
+    let p = recorder.new_process();
+    let mut created = Vec::new();
     for n in 0..plan.people.auctions {
         let new = NewAuction {
             id: Some(format!("{}-{seed}-{n}", plan.name)),
@@ -55,98 +60,98 @@ pub(crate) async fn open(plan: &Plan, api: &Api, recorder: &Arc<Recorder>, seed:
             ..NewAuction::default()
         };
         let a = new.id.clone().unwrap_or_default();
-        let called = recorder.call(
+        let pending = recorder.invoke(
             p,
-            Inv {
+            Invocation {
                 f: "create".into(),
                 a: a.clone(),
-                ..Inv::default()
+                ..Invocation::default()
             },
         );
         api.create(&new).await?;
-        recorder.answer(
-            called,
-            Ret {
+        recorder.complete(
+            pending,
+            Completion {
                 st: "ok".into(),
-                ..Ret::default()
+                ..Completion::default()
             },
         );
-        let called = recorder.call(
+        let pending = recorder.invoke(
             p,
-            Inv {
+            Invocation {
                 f: "open".into(),
                 a,
-                ..Inv::default()
+                ..Invocation::default()
             },
         );
         let auction = api.start(&new.id.unwrap_or_default()).await?;
-        recorder.answer(
-            called,
-            Ret {
+        recorder.complete(
+            pending,
+            Completion {
                 st: "ok".into(),
-                ..Ret::default()
+                ..Completion::default()
             },
         );
-        auctions.push(auction);
+        created.push(auction);
     }
-    Ok(Arc::new(House::new(auctions, rule.min_inc)))
+    Ok(Arc::new(SharedAuctions::new(created, rule.min_inc)))
 }
 
-/// Starts everyone.
+/// Starts all clients.
 pub(crate) async fn start(
     plan: &Plan,
-    house: &Arc<House>,
+    auctions: &Arc<SharedAuctions>,
     api: &Api,
     recorder: &Arc<Recorder>,
     seed: u64,
     stop: &CancellationToken,
-) -> Result<Crowd> {
+) -> Result<Workload> {
     let mut tasks = JoinSet::new();
     let people = &plan.people;
     for n in 0..people.bidders + people.readers + people.chatters {
         let session = api.guest(&format!("p{n}"), Role::Bidder).await?;
-        let person = Person {
-            p: recorder.person(),
+        let client = Client {
+            p: recorder.new_process(),
             n: n as usize,
             api: api.with_token(&session.token),
-            dice: Dice::new(seed).fork(n),
+            rng: Dice::new(seed).fork(n),
             session,
-            house: house.clone(),
+            auctions: auctions.clone(),
             recorder: recorder.clone(),
             plan: plan.clone(),
             stop: stop.clone(),
         };
         if n >= people.bidders + people.readers {
-            tasks.spawn(person.chat());
+            tasks.spawn(client.chat());
         } else if n >= people.bidders {
-            tasks.spawn(person.read());
+            tasks.spawn(client.read());
         } else {
-            tasks.spawn(person.bid(n % 3 != 2));
+            tasks.spawn(client.bid(n % 3 != 2));
         }
     }
-    Ok(Crowd(tasks))
+    Ok(Workload(tasks))
 }
 
-struct Person {
+struct Client {
     p: u64,
     n: usize,
     api: Api,
-    dice: Dice,
+    rng: Dice,
     session: Session,
-    house: Arc<House>,
+    auctions: Arc<SharedAuctions>,
     recorder: Arc<Recorder>,
     plan: Plan,
     stop: CancellationToken,
 }
 
-impl Person {
-    /// Thinks; false: time to go.
+impl Client {
+    /// Waits for a random think time. Returns false once the workload is stopped.
     async fn think(&mut self) -> bool {
         let [min, max] = self.plan.people.think_ms;
-        let thought = Duration::from_millis(self.dice.between(min, max));
+        let think_time = Duration::from_millis(self.rng.between(min, max));
         tokio::select! {
             () = self.stop.cancelled() => false,
-            () = tokio::time::sleep(thought) => true,
+            () = tokio::time::sleep(think_time) => true,
         }
     }
 
@@ -155,9 +160,9 @@ impl Person {
             nodes: self.api.nodes().to_vec(),
             first: self.n,
             token: Some(self.session.token.clone()),
-            // Short enough that some outcomes stay unknown and are asked again: that is the path under test.
+            // Short enough that some outcomes are unknown, which exercises retries.
             bid_patience: Duration::from_secs(4),
-            seed: self.dice.roll(),
+            seed: self.rng.roll(),
             ..SocketOptions::default()
         })
     }
@@ -165,68 +170,68 @@ impl Person {
     async fn bid(mut self, socket: bool) {
         let socket = socket.then(|| self.socket().0);
         while self.think().await {
-            let Some(a) = self.house.wish(&mut self.dice, self.plan.people.hot_percent) else {
+            let Some(a) = self.auctions.pick(&mut self.rng, self.plan.people.hot_percent) else {
                 continue;
             };
-            let least = self.house.least(&a);
-            // Now and then too low, sometimes far above: refusals and real cuts are part of the picture.
-            let raise = self.dice.below(4) * self.plan.rule.min_inc;
-            let amt = if self.dice.chance(8) {
+            let least = self.auctions.min_bid(&a);
+            // Some bids are too low and some raise by several increments, to exercise rejections and the rush rule.
+            let raise = self.rng.below(4) * self.plan.rule.min_inc;
+            let amt = if self.rng.chance(8) {
                 least.saturating_sub(self.plan.rule.min_inc)
             } else {
                 least + raise
             };
-            let idem = self.dice.id("i-");
-            for _ in 0..REPEATS_MAX {
+            let idem = self.rng.id("i-");
+            for _ in 0..MAX_ATTEMPTS {
                 if self.attempt(&a, amt, &idem, socket.as_ref()).await {
                     break;
                 }
-                // The old number never speaks again: its call may still act.
-                self.p = self.recorder.person();
+                // The operation may still take effect, so its process id must not be reused.
+                self.p = self.recorder.new_process();
                 self.n += 1;
             }
         }
     }
 
-    /// One attempt at one bid; true: its outcome is known.
+    /// Makes one attempt at a bid. Returns whether its outcome is known.
     async fn attempt(&mut self, a: &str, amt: u64, idem: &str, socket: Option<&Socket>) -> bool {
         let at = self.n % self.api.nodes().len();
         let node = if socket.is_some() { None } else { Some(at as u64 + 1) };
-        let inv = Inv {
+        let inv = Invocation {
             f: "bid".into(),
             a: a.into(),
             idem: Some(idem.into()),
             bidder: Some(self.session.user.id.clone()),
             amt: Some(amt),
             node,
-            ..Inv::default()
+            ..Invocation::default()
         };
-        let called = self.recorder.call(self.p, inv);
+        let pending = self.recorder.invoke(self.p, inv);
         let outcome = match socket {
             Some(socket) => match socket.bid(a, amt, idem).await {
-                Ok(verdict) => Some(judged(&verdict)),
-                Err(BidError::Refused(problem)) => Some(refused(problem.code)),
+                Ok(verdict) => Some(verdict_completion(&verdict)),
+                Err(BidError::Refused(problem)) => Some(rejection(problem.code)),
                 Err(BidError::Unknown | BidError::Closed | BidError::Full) => None,
             },
             None => match self.api.pinned(at).bid(a, amt, idem).await {
-                Ok(verdict) => Some(judged(&verdict)),
-                Err(ApiError::Refused(problem)) => Some(refused(problem.code)),
+                Ok(verdict) => Some(verdict_completion(&verdict)),
+                Err(ApiError::Refused(problem)) => Some(rejection(problem.code)),
                 Err(_) => None,
             },
         };
         match outcome {
             Some(ret) => {
-                self.house.told(a, &ret);
-                self.recorder.answer(called, Ret { node, ..ret });
+                self.auctions.observe_response(a, &ret);
+                self.recorder.complete(pending, Completion { node, ..ret });
                 true
             }
             None => {
-                self.recorder.answer(
-                    called,
-                    Ret {
+                self.recorder.complete(
+                    pending,
+                    Completion {
                         st: "unk".into(),
                         node,
-                        ..Ret::default()
+                        ..Completion::default()
                     },
                 );
                 false
@@ -236,63 +241,63 @@ impl Person {
 
     async fn read(mut self) {
         while self.think().await {
-            let Some(a) = self.house.wish(&mut self.dice, 40) else {
+            let Some(a) = self.auctions.pick(&mut self.rng, 40) else {
                 continue;
             };
-            let at = self.dice.below(self.api.nodes().len() as u64) as usize;
+            let at = self.rng.below(self.api.nodes().len() as u64) as usize;
             let node = Some(at as u64 + 1);
-            let inv = Inv {
+            let inv = Invocation {
                 f: "read".into(),
                 a: a.clone(),
                 arg: Some("linear".into()),
                 node,
-                ..Inv::default()
+                ..Invocation::default()
             };
-            let called = self.recorder.call(self.p, inv);
+            let pending = self.recorder.invoke(self.p, inv);
             match self.api.pinned(at).auction(&a).await {
                 Ok(auction) => {
-                    self.house.saw(&auction);
-                    self.recorder.answer(
-                        called,
-                        Ret {
+                    self.auctions.observe_snapshot(&auction);
+                    self.recorder.complete(
+                        pending,
+                        Completion {
                             node,
-                            ..version(&auction)
+                            ..read_completion(&auction)
                         },
                     );
                 }
                 Err(_) => {
-                    self.recorder.answer(
-                        called,
-                        Ret {
+                    self.recorder.complete(
+                        pending,
+                        Completion {
                             st: "unk".into(),
                             node,
-                            ..Ret::default()
+                            ..Completion::default()
                         },
                     );
-                    self.p = self.recorder.person();
+                    self.p = self.recorder.new_process();
                 }
             }
         }
     }
 
-    /// Says lines in the hot auction, each after the one before came back.
+    /// Sends chat messages to the hot auction, each after the previous one was echoed.
     async fn chat(mut self) {
         let (socket, mut notices) = self.socket();
-        let a = self.house.hot();
+        let a = self.auctions.hot();
         socket.join(&a).await;
         while self.think().await {
-            let idem = self.dice.id("c-");
+            let idem = self.rng.id("c-");
             let bidder = Some(self.session.user.id.clone());
-            let inv = Inv {
+            let inv = Invocation {
                 f: "chat".into(),
                 a: a.clone(),
                 idem: Some(idem.clone()),
                 bidder,
-                ..Inv::default()
+                ..Invocation::default()
             };
-            let called = self.recorder.call(self.p, inv);
+            let pending = self.recorder.invoke(self.p, inv);
             socket.chat(&a, &idem, &format!("line {idem}")).await;
-            let placed = tokio::time::timeout(Duration::from_secs(4), async {
+            let echoed = tokio::time::timeout(Duration::from_secs(4), async {
                 while let Some(notice) = notices.recv().await {
                     match notice {
                         Notice::Chat { line, .. } if line.id == idem => return true,
@@ -302,35 +307,34 @@ impl Person {
                 }
                 false
             });
-            let ret = match placed.await {
-                Ok(true) => Ret {
+            let ret = match echoed.await {
+                Ok(true) => Completion {
                     st: "ok".into(),
-                    ..Ret::default()
+                    ..Completion::default()
                 },
-                Ok(false) => Ret {
+                Ok(false) => Completion {
                     st: "fail".into(),
                     code: Some("rate".into()),
-                    ..Ret::default()
+                    ..Completion::default()
                 },
-                Err(_) => Ret {
+                Err(_) => Completion {
                     st: "unk".into(),
-                    ..Ret::default()
+                    ..Completion::default()
                 },
             };
             if ret.st == "unk" {
-                self.p = self.recorder.person();
+                self.p = self.recorder.new_process();
             }
-            self.recorder.answer(called, ret);
-            // People don't type that fast.
-            tokio::time::sleep(Duration::from_millis(self.dice.between(400, 900))).await;
+            self.recorder.complete(pending, ret);
+            // Pause for a realistic typing time.
+            tokio::time::sleep(Duration::from_millis(self.rng.between(400, 900))).await;
         }
     }
 }
 
-/// What a history says of a verdict.
-fn judged(verdict: &Verdict) -> Ret {
+fn verdict_completion(verdict: &Verdict) -> Completion {
     let st = if verdict.ok { "ok" } else { "fail" };
-    Ret {
+    Completion {
         st: st.into(),
         seq: Some(verdict.seq).filter(|seq| *seq > 0),
         hi: Some(verdict.price),
@@ -341,20 +345,20 @@ fn judged(verdict: &Verdict) -> Ret {
         h: Some(verdict.h.clone()).filter(|h| !h.is_empty()),
         dup: verdict.dup,
         code: verdict.code.clone(),
-        ..Ret::default()
+        ..Completion::default()
     }
 }
 
-fn refused(code: String) -> Ret {
-    Ret {
+fn rejection(code: String) -> Completion {
+    Completion {
         st: "fail".into(),
         code: Some(code),
-        ..Ret::default()
+        ..Completion::default()
     }
 }
 
-fn version(auction: &Auction) -> Ret {
-    Ret {
+fn read_completion(auction: &Auction) -> Completion {
+    Completion {
         st: "ok".into(),
         seq: Some(auction.seq).filter(|seq| *seq > 0),
         hi: Some(auction.price),
@@ -363,6 +367,6 @@ fn version(auction: &Auction) -> Ret {
         ct: Some(auction.ct),
         dl: auction.ends_at,
         h: Some(auction.h.clone()),
-        ..Ret::default()
+        ..Completion::default()
     }
 }

@@ -1,93 +1,99 @@
-//! C1, well formed: the history itself can be believed.
+//! C1: the history is well formed.
 //!
-//! Source: `rushroom-history/1`, fields of meta, inv, ret, end. A process has one open operation, an answer follows its
-//! call, and a process whose operation has an unknown outcome is never used again (its old call may still act). A broken
-//! history is a harness bug and fails here, so that no other check has to ask.
+//! A process has at most one operation in flight, and a completion follows its invocation. A process is never reused
+//! after an unknown outcome, because that operation may still take effect. A malformed history is a bug in the harness.
+//! It fails here so that the other checkers can assume a valid one.
 
-use super::Outcome;
+use super::CheckResult;
 use crate::{
-    history::{History, Place, Ret},
-    index::{Book, Op},
+    history::{Completion, History, Location},
+    index::{HistoryIndex, Op},
 };
 use std::collections::HashMap;
 
-pub(super) fn check(history: &History, book: &Book<'_>) -> Outcome {
-    let mut out = Outcome::new("C1", "well formed");
-    for (place, why) in &history.broken {
-        out.fail(format!("not a record: {why}"), vec![*place]);
+pub(super) fn check(history: &History, index: &HistoryIndex<'_>) -> CheckResult {
+    let mut out = CheckResult::new("C1", "well formed");
+    for (location, why) in &history.parse_errors {
+        out.fail(format!("not a record: {why}"), vec![*location]);
     }
-    match book.metas.as_slice() {
+    match index.metas.as_slice() {
         [(meta, _)] if meta.format == 1 && meta.clock_policy == "stop" => {}
-        [(_, place)] => out.fail("format must be 1 and clock_policy \"stop\"".into(), vec![*place]),
-        [] => out.unknown("no meta line".into()),
-        // Several files of one run may each carry the line; they must agree.
+        [(_, location)] => out.fail("format must be 1 and clock_policy \"stop\"".into(), vec![*location]),
+        [] => out.unknown("no meta record".into()),
+        // Each file of a run may have its own meta record.
         many if many.iter().all(|(meta, _)| meta.run == many[0].0.run) => {}
         many => out.fail(
             "files of different runs".into(),
-            many.iter().map(|(_, place)| *place).collect(),
+            many.iter().map(|(_, location)| *location).collect(),
         ),
     }
-    match book.ends.as_slice() {
-        [] => out.unknown("no end line: the run broke off".into()),
+    match index.ends.as_slice() {
+        [] => out.unknown("no end record: the run was aborted".into()),
         ends => {
-            for (_, place) in ends.iter().filter(|(end, _)| !end.healed) {
-                out.fail("the cluster did not heal".into(), vec![*place]);
+            for (_, location) in ends.iter().filter(|(end, _)| !end.healed) {
+                out.fail("the cluster did not heal".into(), vec![*location]);
             }
         }
     }
-    for (_, place) in &book.orphans {
-        out.fail("an answer without its call, or a second one".into(), vec![*place]);
+    for (_, location) in &index.orphans {
+        out.fail(
+            "a completion without an invocation, or a duplicate completion".into(),
+            vec![*location],
+        );
     }
-    for place in &book.reused {
-        out.fail("an operation's number is used twice".into(), vec![*place]);
+    for location in &index.reused {
+        out.fail("an operation id is used twice".into(), vec![*location]);
     }
-    sequential(book, &mut out);
-    for op in &book.ops {
+    check_sequential(index, &mut out);
+    for op in &index.ops {
         out.judged += 1;
-        if let Some((ret, place)) = op.ret
-            && let Some(why) = misformed(op, ret)
+        if let Some((ret, location)) = op.ret
+            && let Some(why) = completion_error(op, ret)
         {
-            out.fail(why, vec![op.inv_at, place]);
+            out.fail(why, vec![op.inv_at, location]);
         }
     }
     out
 }
 
-/// One open operation per process; none after an unknown one.
-fn sequential(book: &Book<'_>, out: &mut Outcome) {
+/// Checks that each process has one operation in flight at a time, and none after an unknown outcome.
+fn check_sequential(index: &HistoryIndex<'_>, out: &mut CheckResult) {
     let mut newest: HashMap<u64, &Op<'_>> = HashMap::new();
-    for op in &book.ops {
-        if let Some(before) = newest.insert(op.inv.p, op) {
-            let lines: Vec<Place> = before.lines().into_iter().chain([op.inv_at]).collect();
-            if before.unknown() {
-                out.fail(format!("process {} goes on after an unknown outcome", op.inv.p), lines);
-            } else if before.ret.is_some_and(|(ret, _)| ret.t > op.inv.t) {
-                out.fail(format!("process {} has two operations open", op.inv.p), lines);
+    for op in &index.ops {
+        if let Some(previous) = newest.insert(op.inv.p, op) {
+            let lines: Vec<Location> = previous.lines().into_iter().chain([op.inv_at]).collect();
+            if previous.unknown() {
+                out.fail(
+                    format!("process {} is reused after an unknown outcome", op.inv.p),
+                    lines,
+                );
+            } else if previous.ret.is_some_and(|(ret, _)| ret.t > op.inv.t) {
+                out.fail(format!("process {} has two operations in flight", op.inv.p), lines);
             }
         }
     }
 }
 
-fn misformed(op: &Op<'_>, ret: &Ret) -> Option<String> {
+fn completion_error(op: &Op<'_>, ret: &Completion) -> Option<String> {
     if ret.t < op.inv.t {
-        return Some("the answer is older than the call".into());
+        return Some("the completion precedes the invocation".into());
     }
     match ret.st.as_str() {
         "unk" => None,
-        "fail" if ret.code.is_none() => Some("a refusal without a code".into()),
+        "fail" if ret.code.is_none() => Some("a rejection without a code".into()),
         "fail" => None,
         "ok" if op.inv.f == "bid" => {
-            let named = op.inv.idem.is_some() && op.inv.bidder.is_some() && op.inv.amt.is_some();
-            let told = ret.seq.is_some() && ret.ct.is_some() && ret.h.is_some();
-            if !named || !told {
+            let request_complete = op.inv.idem.is_some() && op.inv.bidder.is_some() && op.inv.amt.is_some();
+            let response_complete = ret.seq.is_some() && ret.ct.is_some() && ret.h.is_some();
+            if !request_complete || !response_complete {
                 Some("an accepted bid lacks a field".into())
             } else if ret.hi != op.inv.amt || ret.ldr != op.inv.bidder {
-                Some("an accepted bid whose answer names another amount or leader".into())
+                Some("the response to an accepted bid has a different amount or leader".into())
             } else {
                 None
             }
         }
         "ok" => None,
-        other => Some(format!("an answer of kind {other:?}")),
+        other => Some(format!("unknown completion status {other:?}")),
     }
 }

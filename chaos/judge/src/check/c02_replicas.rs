@@ -1,43 +1,42 @@
-//! C2, replicas agree: per auction every live replica's log is numbered from 1 without a gap, and all are the same,
-//! hash for hash; each hash is what its line says it must be.
+//! C2: replicas agree (G2). For each auction, every replica's log is numbered from 1 without gaps, all logs are
+//! identical, and the hash chain is valid.
 //!
-//! Source: G2; `rushroom-history/1` on `h` (one hash commits to the whole prefix, so equal last hashes would do: all are
-//! compared, because the first difference is what one wants to see).
+//! Comparing the last hashes would suffice, but every event is compared in order to report the first difference.
 
-use super::Outcome;
+use super::CheckResult;
 use crate::{
-    history::{Log, Place},
-    index::{Book, log_of},
+    history::{Location, Log},
+    index::{HistoryIndex, log_of},
 };
 use sha2::{Digest, Sha256};
 
-pub(super) fn check(book: &Book<'_>) -> Outcome {
-    let mut out = Outcome::new("C2", "replicas agree");
-    let replicas = book.meta().replicas as usize;
-    if book.auctions.is_empty() {
+pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
+    let mut out = CheckResult::new("C2", "replicas agree");
+    let replicas = index.meta().replicas as usize;
+    if index.auctions.is_empty() {
         out.unknown("no replica's log was dumped".into());
     }
-    for (a, auction) in &book.auctions {
+    for (a, auction) in &index.auctions {
         if auction.logs.len() < replicas {
             out.unknown(format!("{a}: logs of {} replicas, not {replicas}", auction.logs.len()));
         }
         for log in auction.logs.values() {
-            let mut before: Option<(&Log, Place)> = None;
-            for (log, place) in log.iter().filter_map(|at| log_of(at)) {
+            let mut previous: Option<(&Log, Location)> = None;
+            for (log, location) in log.iter().filter_map(|at| log_of(at)) {
                 out.judged += 1;
-                let last = before.map_or(0, |(log, _)| log.seq);
+                let last = previous.map_or(0, |(log, _)| log.seq);
                 if log.seq != last + 1 {
                     out.fail(
                         format!("{a}: node {} has {} after {last}", log.node, log.seq),
-                        lines(before, place),
+                        lines(previous, location),
                     );
                 }
-                before = Some((log, place));
+                previous = Some((log, location));
                 match auction.version(log.seq) {
-                    Some((other, at)) if !same(other, log) => {
+                    Some((other, at)) if !same_event(other, log) => {
                         out.fail(
                             format!("{a}: node {} differs from node {}", log.node, other.node),
-                            vec![*at, place],
+                            vec![*at, location],
                         );
                     }
                     _ => {}
@@ -45,55 +44,59 @@ pub(super) fn check(book: &Book<'_>) -> Outcome {
             }
             let (have, longest) = (log.len(), auction.versions.len());
             if have < longest {
-                let node = before.map_or(0, |(log, _)| log.node);
-                let missing = auction.versions.get(have).map(|(_, place)| *place);
+                let node = previous.map_or(0, |(log, _)| log.node);
+                let missing = auction.versions.get(have).map(|(_, location)| *location);
                 out.fail(
                     format!("{a}: node {node} has {have} of {longest} events"),
                     missing.into_iter().collect(),
                 );
             }
         }
-        chain(a, &auction.versions, &mut out);
+        check_hash_chain(a, &auction.versions, &mut out);
     }
     out
 }
 
-fn lines(before: Option<(&Log, Place)>, place: Place) -> Vec<Place> {
-    before.map(|(_, place)| place).into_iter().chain([place]).collect()
+fn lines(previous: Option<(&Log, Location)>, location: Location) -> Vec<Location> {
+    previous
+        .map(|(_, location)| location)
+        .into_iter()
+        .chain([location])
+        .collect()
 }
 
-/// Equal in all but whose replica it is, and the term in which that was asked: leaders may change between two dumps.
-fn same(one: &Log, other: &Log) -> bool {
-    let bare = |log: &Log| Log {
+/// Compares two events, ignoring the node and the term. The leader may change between two dumps.
+fn same_event(one: &Log, other: &Log) -> bool {
+    let normalize = |log: &Log| Log {
         node: 0,
         term: None,
         ..log.clone()
     };
-    bare(one) == bare(other)
+    normalize(one) == normalize(other)
 }
 
-/// Each hash is the SHA-256 of the one before and of its own line.
-fn chain(a: &str, versions: &[(&Log, Place)], out: &mut Outcome) {
-    let mut before = genesis(a);
-    for (log, place) in versions {
-        if hash(&before, log) != log.h {
+/// Checks that each hash covers the previous hash and its own event.
+fn check_hash_chain(a: &str, versions: &[(&Log, Location)], out: &mut CheckResult) {
+    let mut previous = genesis(a);
+    for (log, location) in versions {
+        if hash(&previous, log) != log.h {
             out.fail(
-                format!("{a}: the hash of {} is not that of its line", log.seq),
-                vec![*place],
+                format!("{a}: the hash of version {} does not match its event", log.seq),
+                vec![*location],
             );
-            return; // All that follow hang on this one.
+            return; // Every later hash depends on this one.
         }
-        before.clone_from(&log.h);
+        previous.clone_from(&log.h);
     }
 }
 
-/// h_0 of an auction.
+/// The hash that precedes an auction's first event.
 pub fn genesis(a: &str) -> String {
     format!("0000000000000000{a}")
 }
 
-/// h_s, from h_{s-1} and the line.
-pub fn hash(before: &str, log: &Log) -> String {
+/// The hash of `log`, given the hash of the previous event.
+pub fn hash(previous: &str, log: &Log) -> String {
     let amt = log.amt.map(|amt| amt.to_string()).unwrap_or_default();
     let Log {
         seq,
@@ -105,6 +108,6 @@ pub fn hash(before: &str, log: &Log) -> String {
         ..
     } = log;
     hex::encode(Sha256::digest(format!(
-        "{before}|{seq}|{ty}|{idem}|{bidder}|{amt}|{ct}|{dl}"
+        "{previous}|{seq}|{ty}|{idem}|{bidder}|{amt}|{ct}|{dl}"
     )))
 }

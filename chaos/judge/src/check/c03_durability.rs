@@ -1,22 +1,23 @@
-//! C3, kept: every bid that was answered `ok` is in the final log, with that version, amount, stamp and hash.
+//! C3: durability (G1). Every acknowledged bid is in the final log, with the acknowledged version, timestamp, deadline
+//! and hash.
 //!
-//! Source: G1. The log is the longest replica's; C2 says that all are that one.
+//! The final log is the longest replica's. C2 checks that the others are equal to it.
 
-use super::Outcome;
+use super::CheckResult;
 use crate::{
-    history::{Log, Place, Ret},
-    index::{Auction, Book},
+    history::{Completion, Location, Log},
+    index::{Auction, HistoryIndex},
 };
 use std::collections::HashMap;
 
-/// A log's entries by (bidder, id).
-type Ids<'h> = HashMap<(&'h str, &'h str), Vec<(&'h Log, Place)>>;
+/// Bid events by (bidder, idempotency key).
+type BidsByKey<'h> = HashMap<(&'h str, &'h str), Vec<(&'h Log, Location)>>;
 
-pub(super) fn check(book: &Book<'_>) -> Outcome {
-    let mut out = Outcome::new("C3", "no acknowledged bid is lost");
-    let by_id: HashMap<&str, Ids<'_>> = book.auctions.iter().map(|(a, auction)| (*a, by_id(auction))).collect();
+pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
+    let mut out = CheckResult::new("C3", "no acknowledged bid is lost");
+    let by_id: HashMap<&str, BidsByKey<'_>> = index.auctions.iter().map(|(a, auction)| (*a, by_id(auction))).collect();
     let mut lost = 0.0;
-    for op in book.ops.iter().filter(|op| op.inv.f == "bid") {
+    for op in index.ops.iter().filter(|op| op.inv.f == "bid") {
         let (Some(ret), a) = (op.ok(), op.inv.a.as_str()) else {
             continue;
         };
@@ -30,36 +31,32 @@ pub(super) fn check(book: &Book<'_>) -> Outcome {
             op.inv.idem.as_deref().unwrap_or(""),
         );
         let entries = ids.get(&(bidder, idem)).map_or(&[][..], Vec::as_slice);
-        let Some((_, place)) = entries.first() else {
+        let Some((_, location)) = entries.first() else {
             lost += 1.0;
             out.fail(format!("{a}: an acknowledged bid is in no log"), op.lines());
             continue;
         };
-        // Twice in the log is C5's finding; here it is enough that one of the entries is what was told.
-        if !entries.iter().any(|(log, _)| told(ret, log)) {
-            let lines = op.lines().into_iter().chain([*place]).collect();
-            out.fail(
-                format!("{a}: the log has an acknowledged bid otherwise than it was told"),
-                lines,
-            );
+        // C5 reports duplicates. Here it is enough that one entry matches the acknowledgement.
+        if !entries.iter().any(|(log, _)| matches_ack(ret, log)) {
+            let lines = op.lines().into_iter().chain([*location]).collect();
+            out.fail(format!("{a}: the logged bid differs from its acknowledgement"), lines);
         }
     }
     out.figure("acked_lost", lost);
     out
 }
 
-fn told(ret: &Ret, log: &Log) -> bool {
+fn matches_ack(ret: &Completion, log: &Log) -> bool {
     let same = (ret.seq, ret.ct, ret.h.as_deref()) == (Some(log.seq), Some(log.ct), Some(log.h.as_str()));
     same && ret.dl.is_none_or(|dl| dl == log.dl)
 }
 
-/// The entries of each bid.
-fn by_id<'h>(auction: &Auction<'h>) -> Ids<'h> {
-    let mut ids = Ids::new();
-    for (log, place) in auction.versions.iter().filter(|(log, _)| log.ty == "bid") {
+fn by_id<'h>(auction: &Auction<'h>) -> BidsByKey<'h> {
+    let mut ids = BidsByKey::new();
+    for (log, location) in auction.versions.iter().filter(|(log, _)| log.ty == "bid") {
         ids.entry((log.bidder.as_str(), log.idem.as_str()))
             .or_default()
-            .push((*log, *place));
+            .push((*log, *location));
     }
     ids
 }

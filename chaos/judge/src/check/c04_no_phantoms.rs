@@ -1,19 +1,20 @@
-//! C4, asked: nothing is in the log that nobody asked for, and nothing that was definitely refused.
+//! C4: no phantom writes (G2, G6). The log contains nothing that was not requested, and nothing that was definitely
+//! rejected.
 //!
-//! Source: G2, G6. A bid is asked for by an `inv` with its auction, bidder and id, and one of its bodies. A bid all of
-//! whose attempts were answered `fail` certainly never applied. What sellers and operators do (open, pause, extend,
-//! cancel) is matched by its verb: their ids are the client library's.
+//! A logged bid needs an invocation with the same auction, bidder, idempotency key and amount, and at least one attempt
+//! that did not return `fail`. Seller and operator commands are matched by verb, because the client library generates
+//! their keys.
 
-use super::Outcome;
+use super::CheckResult;
 use crate::{
-    history::{Log, Place},
-    index::Book,
+    history::{Location, Log},
+    index::HistoryIndex,
 };
 use std::collections::HashSet;
 
-pub(super) fn check(book: &Book<'_>) -> Outcome {
-    let mut out = Outcome::new("C4", "nothing unasked is applied");
-    let verbs: HashSet<(&str, &str)> = book
+pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
+    let mut out = CheckResult::new("C4", "nothing unasked is applied");
+    let verbs: HashSet<(&str, &str)> = index
         .ops
         .iter()
         .filter(|op| op.fail().is_none())
@@ -24,13 +25,13 @@ pub(super) fn check(book: &Book<'_>) -> Outcome {
             ]
         })
         .collect();
-    for (a, auction) in &book.auctions {
-        for (log, place) in &auction.versions {
+    for (a, auction) in &index.auctions {
+        for (log, location) in &auction.versions {
             out.judged += 1;
             match log.ty.as_str() {
-                "bid" => bid(book, a, log, *place, &mut out),
+                "bid" => check_bid(index, a, log, *location, &mut out),
                 verb @ ("open" | "pause" | "extend") if !verbs.contains(&(*a, verb)) => {
-                    out.fail(format!("{a}: {verb} was asked by nobody"), vec![*place]);
+                    out.fail(format!("{a}: {verb} was never requested"), vec![*location]);
                 }
                 _ => {}
             }
@@ -39,22 +40,25 @@ pub(super) fn check(book: &Book<'_>) -> Outcome {
     out
 }
 
-fn bid(book: &Book<'_>, a: &str, log: &Log, place: Place, out: &mut Outcome) {
-    let attempts: Vec<_> = book.attempts(log).collect();
+fn check_bid(index: &HistoryIndex<'_>, a: &str, log: &Log, location: Location, out: &mut CheckResult) {
+    let attempts: Vec<_> = index.attempts(log).collect();
     if attempts.is_empty() {
-        return out.fail(format!("{a}: a bid that nobody made"), vec![place]);
+        return out.fail(format!("{a}: a logged bid was never requested"), vec![location]);
     }
     let lines = || {
         attempts
             .iter()
             .flat_map(|op| op.lines())
-            .chain([place])
+            .chain([location])
             .collect::<Vec<_>>()
     };
     if !attempts.iter().any(|op| op.inv.amt == log.amt) {
-        out.fail(format!("{a}: a bid with an amount that was not asked"), lines());
+        out.fail(
+            format!("{a}: a logged bid has an amount that was never requested"),
+            lines(),
+        );
     }
     if attempts.iter().all(|op| op.fail().is_some()) {
-        out.fail(format!("{a}: a refused bid was applied"), lines());
+        out.fail(format!("{a}: a rejected bid was applied"), lines());
     }
 }

@@ -1,70 +1,75 @@
-//! C5, once: an id acts at most once, and all that is told of it agrees: one verdict, as long as it is remembered.
+//! C5: idempotency (G6). A command id takes effect at most once, and its verdicts agree for as long as it is
+//! remembered.
 //!
-//! Source: G6, and `docs/design/clock.md` for ids that are forgotten. An id belongs to its bidder and auction. The same
-//! id with another body is refused (`dup_body`), so every `ok` under an id names the amount that the log has.
+//! An id is scoped to its bidder and auction. Reusing it with a different body is rejected with `dup_body`, so every
+//! `ok` for an id has the logged amount. `docs/design/clock.md` explains when ids expire.
 //!
 //! ```text
-//!   accepted                      the same for ever: any refusal of it is a breach, however late
-//!   refused, recorded at stamp r  until r + refusals_ms: the same again, as a repeat
-//!   sent first at s               judged at s + refusals_ms less the doubt, or later: `expired`, or what stays true for ever
+//!   accepted                        final: any rejection of the id is a violation, however late
+//!   rejected, recorded at time r    until r + refusals_ms: the same verdict, marked as a duplicate
+//!   first sent at time s            from s + refusals_ms - uncertainty on: `expired`, or another permanent rejection
 //! ```
 //!
-//! What stays true for ever (`low`, `closed`, `taken`, `expired`) may be said without the log and leaves no record: another such
-//! reason may come later, an acceptance never. Stamps are the server's, so they are exact here: no margin is needed.
+//! Permanent rejections (`low`, `closed`, `taken`, `expired`) may be returned without a log entry and leave no record.
+//! A different permanent reason may follow, but never an acceptance. All times are shard times from the server, so the
+//! comparisons need no tolerance.
 //!
-//! Deliberately absent: `rate`, `busy`, `dup_body` (it is said of another command) and what edges refuse by themselves: no
-//! verdicts; chat (C11).
+//! `rate`, `busy`, `dup_body` (which concerns a different command) and rejections by the edge are not verdicts and are
+//! ignored. C11 covers chat.
 
-use super::Outcome;
+use super::CheckResult;
 use crate::{
-    history::{Meta, Place, Ret},
-    index::{Book, Op},
+    history::{Completion, Location, Meta},
+    index::{HistoryIndex, Op},
 };
 use std::collections::{BTreeMap, HashMap};
 
-pub(super) fn check(book: &Book<'_>) -> Outcome {
-    let mut out = Outcome::new("C5", "exactly once");
-    for (a, auction) in &book.auctions {
-        let mut seen: HashMap<(&str, &str), Place> = HashMap::new();
-        for (log, place) in auction.versions.iter().filter(|(log, _)| log.ty == "bid") {
+pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
+    let mut out = CheckResult::new("C5", "exactly once");
+    for (a, auction) in &index.auctions {
+        let mut seen: HashMap<(&str, &str), Location> = HashMap::new();
+        for (log, location) in auction.versions.iter().filter(|(log, _)| log.ty == "bid") {
             out.judged += 1;
-            if let Some(first) = seen.insert((&log.bidder, &log.idem), *place) {
-                out.fail(format!("{a}: the id {} acted twice", log.idem), vec![first, *place]);
+            if let Some(first) = seen.insert((&log.bidder, &log.idem), *location) {
+                out.fail(
+                    format!("{a}: the id {} was applied twice", log.idem),
+                    vec![first, *location],
+                );
             }
         }
     }
-    let mut named: BTreeMap<_, Vec<&Op<'_>>> = BTreeMap::new();
-    let commands = book
+    let mut by_key: BTreeMap<_, Vec<&Op<'_>>> = BTreeMap::new();
+    let commands = index
         .ops
         .iter()
         .filter(|op| !matches!(op.inv.f.as_str(), "read" | "chat"));
     for op in commands.filter(|op| op.inv.idem.is_some()) {
-        named.entry(op.key()).or_default().push(op);
+        by_key.entry(op.key()).or_default().push(op);
     }
-    let meta = book.meta();
+    let meta = index.meta();
     let (mut repeats, mut expired) = (0, 0);
-    for attempts in named.values() {
-        let told: Vec<Told<'_, '_>> = attempts.iter().filter_map(|op| Told::of(op)).collect();
-        one(&told, &meta, &mut out);
-        repeats += told.iter().filter(|told| told.ret.dup).count();
-        expired += told.iter().filter(|told| told.code() == "expired").count();
+    for attempts in by_key.values() {
+        let verdicts: Vec<Attempt<'_, '_>> = attempts.iter().filter_map(|op| Attempt::of(op)).collect();
+        check_id(&verdicts, &meta, &mut out);
+        repeats += verdicts.iter().filter(|attempt| attempt.ret.dup).count();
+        expired += verdicts.iter().filter(|attempt| attempt.code() == "expired").count();
     }
     out.figure("repeats", repeats as f64);
     out.figure("expired", expired as f64);
     out
 }
 
-/// A verdict, and what asked for it.
-struct Told<'b, 'h> {
+/// One attempt that received a verdict.
+struct Attempt<'b, 'h> {
     op: &'b Op<'h>,
-    ret: &'h Ret,
+    ret: &'h Completion,
 }
 
-impl<'b, 'h> Told<'b, 'h> {
-    fn of(op: &'b Op<'h>) -> Option<Told<'b, 'h>> {
+impl<'b, 'h> Attempt<'b, 'h> {
+    fn of(op: &'b Op<'h>) -> Option<Attempt<'b, 'h>> {
         let (ret, _) = op.ret.filter(|(ret, _)| ret.st != "unk")?;
-        let told = Told { op, ret };
-        (!matches!(told.code(), "auth" | "rate" | "busy" | "dup_body" | "not_found")).then_some(told)
+        let attempt = Attempt { op, ret };
+        (!matches!(attempt.code(), "auth" | "rate" | "busy" | "dup_body" | "not_found")).then_some(attempt)
     }
 
     fn ok(&self) -> bool {
@@ -75,89 +80,89 @@ impl<'b, 'h> Told<'b, 'h> {
         self.ret.code.as_deref().unwrap_or("")
     }
 
-    /// Said by the log, and remembered.
+    /// Whether the verdict went through the log and is therefore remembered.
     fn recorded(&self) -> bool {
         self.ok() || self.ret.dup || !matches!(self.code(), "low" | "closed" | "taken" | "expired")
     }
 
-    /// What it comes to.
+    /// The fields that must be equal in every verdict for one id.
     fn verdict(&self) -> (bool, &'h str, Option<u64>, Option<u64>) {
         (self.ok(), self.code(), self.ret.seq, self.op.inv.amt)
     }
 }
 
-fn lines(of: &[&Told<'_, '_>]) -> Vec<Place> {
-    of.iter().flat_map(|told| told.op.lines()).collect()
+fn lines(of: &[&Attempt<'_, '_>]) -> Vec<Location> {
+    of.iter().flat_map(|attempt| attempt.op.lines()).collect()
 }
 
-/// All that was told of one id.
-fn one(told: &[Told<'_, '_>], meta: &Meta, out: &mut Outcome) {
-    let name = |told: &Told<'_, '_>| {
-        let (a, _, idem) = told.op.key();
+/// Checks all verdicts for one id.
+fn check_id(verdicts: &[Attempt<'_, '_>], meta: &Meta, out: &mut CheckResult) {
+    let name = |attempt: &Attempt<'_, '_>| {
+        let (a, _, idem) = attempt.op.key();
         format!("{a}: the id {idem}")
     };
-    let first_ok = told.iter().find(|told| told.ok());
-    let mut recorded: Option<&Told<'_, '_>> = None;
-    for told in told {
+    let first_ok = verdicts.iter().find(|attempt| attempt.ok());
+    let mut recorded: Option<&Attempt<'_, '_>> = None;
+    for attempt in verdicts {
         out.judged += 1;
-        if let Some(ok) = first_ok.filter(|_| !told.ok()) {
-            let what = format!("{} was accepted, and refused as {}", name(told), told.code());
-            out.fail(what, lines(&[ok, told]));
-        } else if told.recorded() {
+        if let Some(ok) = first_ok.filter(|_| !attempt.ok()) {
+            let what = format!("{} was accepted, and rejected as {}", name(attempt), attempt.code());
+            out.fail(what, lines(&[ok, attempt]));
+        } else if attempt.recorded() {
             match recorded {
-                Some(before) if before.verdict() != told.verdict() && remembered(before, told, meta) => {
-                    out.fail(format!("{} has two verdicts", name(told)), lines(&[before, told]));
+                Some(before) if before.verdict() != attempt.verdict() && remembered(before, attempt, meta) => {
+                    out.fail(format!("{} has two verdicts", name(attempt)), lines(&[before, attempt]));
                 }
                 Some(_) => {}
-                None => recorded = Some(told),
+                None => recorded = Some(attempt),
             }
         }
-        if let Some(why) = age(told, meta) {
-            out.fail(format!("{} {why}", name(told)), lines(&[told]));
+        if let Some(why) = expiry_error(attempt, meta) {
+            out.fail(format!("{} {why}", name(attempt)), lines(&[attempt]));
         }
     }
 }
 
-/// Whether the one had to be remembered when the other was judged. Accepted: for ever.
-fn remembered(before: &Told<'_, '_>, told: &Told<'_, '_>, meta: &Meta) -> bool {
-    if before.ok() && told.ok() {
+/// Whether the server still had to remember `before` when it evaluated `attempt`. Acceptances never expire.
+fn remembered(before: &Attempt<'_, '_>, attempt: &Attempt<'_, '_>, meta: &Meta) -> bool {
+    if before.ok() && attempt.ok() {
         return true;
     }
-    match (meta.refusals_ms, before.ret.ct, told.ret.ct) {
+    match (meta.refusals_ms, before.ret.ct, attempt.ret.ct) {
         (Some(ms), Some(one), Some(other)) => one.abs_diff(other) < ms,
         _ => false,
     }
 }
 
-/// What is wrong with a verdict by the age of its id. A repeat tells what was judged long ago.
-fn age(told: &Told<'_, '_>, meta: &Meta) -> Option<String> {
-    let (ms, sent, ct) = (meta.refusals_ms?, told.op.inv.sent?, told.ret.ct?);
-    let over = sent + ms - (ms / 4).min(1_000);
-    if told.code() == "expired" {
-        return (ct < over).then(|| format!("was called too old at {ct}, {} ms too early", over - ct));
+/// Checks a verdict against the age of its id. Duplicates are exempt, because they return an earlier verdict.
+fn expiry_error(attempt: &Attempt<'_, '_>, meta: &Meta) -> Option<String> {
+    let (ms, sent, ct) = (meta.refusals_ms?, attempt.op.inv.sent?, attempt.ret.ct?);
+    let expires_at = sent + ms - (ms / 4).min(1_000);
+    if attempt.code() == "expired" {
+        return (ct < expires_at).then(|| format!("was reported expired at {ct}, {} ms too early", expires_at - ct));
     }
-    let judged = told.recorded() && !told.ret.dup;
-    (judged && ct >= over).then(|| format!("was judged at {ct}, {} ms after it was too old", ct - over))
+    let judged = attempt.recorded() && !attempt.ret.dup;
+    (judged && ct >= expires_at).then(|| format!("was evaluated at {ct}, {} ms after it expired", ct - expires_at))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{History, Inv, Record};
+    use crate::history::{History, Invocation, Record};
 
     const NEW: bool = false;
-    const REPEAT: bool = true;
+    const DUPLICATE: bool = true;
 
-    /// What is found of an id that was first sent at stamp 1,000 and is told these verdicts, one after the other: the code ("":
-    /// accepted), the version, the stamp, and whether it is told as a repeat. Refusals are remembered for 4 s.
+    /// Checks the first finding for an id first sent at shard time 1,000, with rejections remembered for 4 s. Each
+    /// verdict is (code or "" if accepted, version, shard time, duplicate).
     #[track_caller]
-    fn check(told: &[(&str, u64, u64, bool)], want: Option<&str>) {
+    fn check(verdicts: &[(&str, u64, u64, bool)], want: Option<&str>) {
         let mut records = vec![Record::Meta(Meta {
             refusals_ms: Some(4_000),
             ..Meta::default()
         })];
-        for (op, (code, seq, ct, dup)) in (1..).zip(told) {
-            records.push(Record::Inv(Inv {
+        for (op, (code, seq, ct, dup)) in (1..).zip(verdicts) {
+            records.push(Record::Invocation(Invocation {
                 t: op * 10,
                 p: op as u64,
                 op: op as u64,
@@ -166,9 +171,9 @@ mod tests {
                 idem: Some("one".into()),
                 amt: Some(5),
                 sent: Some(1_000),
-                ..Inv::default()
+                ..Invocation::default()
             }));
-            records.push(Record::Ret(Ret {
+            records.push(Record::Completion(Completion {
                 t: op * 10 + 5,
                 p: op as u64,
                 op: op as u64,
@@ -177,37 +182,37 @@ mod tests {
                 ct: Some(*ct),
                 dup: *dup,
                 code: Some((*code).to_owned()).filter(|code| !code.is_empty()),
-                ..Ret::default()
+                ..Completion::default()
             }));
         }
         let history = History::of(&records);
-        let found = super::check(&Book::of(&history)).findings;
-        let found = found.first().map(|finding| finding.what.as_str());
+        let found = super::check(&HistoryIndex::of(&history)).findings;
+        let found = found.first().map(|finding| finding.message.as_str());
         assert_eq!(
             found.is_some_and(|found| want.is_some_and(|want| found.contains(want))),
             want.is_some(),
-            "{told:?}: {found:?}"
+            "{verdicts:?}: {found:?}"
         );
-        assert_eq!(found.is_some(), want.is_some(), "{told:?}: {found:?}");
+        assert_eq!(found.is_some(), want.is_some(), "{verdicts:?}: {found:?}");
     }
 
     #[test]
-    fn accepted_is_accepted_for_ever() {
-        check(&[("", 3, 1_100, NEW), ("", 3, 1_100, REPEAT)], None);
+    fn an_acceptance_is_final() {
+        check(&[("", 3, 1_100, NEW), ("", 3, 1_100, DUPLICATE)], None);
         check(&[("", 3, 1_100, NEW), ("", 4, 1_200, NEW)], Some("two verdicts"));
         check(
             &[("", 3, 1_100, NEW), ("closed", 9, 60_000, NEW)],
-            Some("accepted, and refused as closed"),
+            Some("accepted, and rejected as closed"),
         );
         check(
             &[("", 3, 1_100, NEW), ("expired", 9, 60_000, NEW)],
-            Some("refused as expired"),
+            Some("rejected as expired"),
         );
         check(
             &[("paused", 3, 1_100, NEW), ("", 4, 9_000, NEW)],
-            Some("accepted, and refused as paused"),
+            Some("accepted, and rejected as paused"),
         );
-        // No verdicts.
+        // These codes are not verdicts.
         check(&[("", 3, 1_100, NEW), ("dup_body", 3, 1_100, NEW)], None);
         check(
             &[("busy", 3, 1_100, NEW), ("rate", 3, 1_100, NEW), ("", 4, 1_200, NEW)],
@@ -216,17 +221,17 @@ mod tests {
     }
 
     #[test]
-    fn refused_is_told_again_as_long_as_it_is_remembered() {
-        check(&[("paused", 3, 1_100, NEW), ("paused", 3, 1_100, REPEAT)], None);
+    fn a_rejection_is_repeated_while_it_is_remembered() {
+        check(&[("paused", 3, 1_100, NEW), ("paused", 3, 1_100, DUPLICATE)], None);
         check(
-            &[("paused", 3, 1_100, NEW), ("paused", 4, 1_100, REPEAT)],
+            &[("paused", 3, 1_100, NEW), ("paused", 4, 1_100, DUPLICATE)],
             Some("two verdicts"),
         );
         check(
             &[("paused", 3, 1_100, NEW), ("leading", 4, 2_000, NEW)],
             Some("two verdicts"),
         );
-        // What stays true for ever may be said instead of it, and instead of each other.
+        // A permanent rejection may replace a recorded one, or another permanent one.
         check(
             &[
                 ("paused", 3, 1_100, NEW),
@@ -239,32 +244,32 @@ mod tests {
             &[
                 ("low", 3, 1_100, NEW),
                 ("paused", 4, 1_200, NEW),
-                ("paused", 4, 1_200, REPEAT),
+                ("paused", 4, 1_200, DUPLICATE),
             ],
             None,
         );
     }
 
     #[test]
-    fn what_may_be_forgotten_is_too_old() {
-        // 1,000 + 4,000, less a quarter of 4 s.
+    fn an_id_expires_before_it_can_be_forgotten() {
+        // The id expires at 1,000 + 4,000 ms, less an uncertainty of 1,000 ms.
         check(&[("expired", 3, 4_000, NEW), ("expired", 4, 90_000, NEW)], None);
         check(&[("expired", 3, 3_999, NEW)], Some("1 ms too early"));
         check(&[("", 3, 3_999, NEW)], None);
-        check(&[("", 3, 4_000, NEW)], Some("0 ms after it was too old"));
-        check(&[("paused", 3, 4_000, NEW)], Some("after it was too old"));
+        check(&[("", 3, 4_000, NEW)], Some("0 ms after it expired"));
+        check(&[("paused", 3, 4_000, NEW)], Some("after it expired"));
         check(&[("low", 3, 90_000, NEW), ("closed", 9, 90_000, NEW)], None);
         check(
             &[
                 ("paused", 3, 3_900, NEW),
-                ("paused", 3, 3_900, REPEAT),
+                ("paused", 3, 3_900, DUPLICATE),
                 ("expired", 4, 7_900, NEW),
             ],
             None,
         );
         check(
             &[("paused", 3, 3_900, NEW), ("leading", 4, 7_900, NEW)],
-            Some("after it was too old"),
+            Some("after it expired"),
         );
     }
 }

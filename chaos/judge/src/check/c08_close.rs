@@ -1,83 +1,92 @@
-//! C8, one end: every auction closes once, at its deadline, to the right winner, and the news of it is not late.
+//! C8: every auction closes once, at its deadline, with the right winner, and viewers learn of it on time (G2, G4, G5).
 //!
-//! Source: G2, G4, G5; `rushroom-history/1`: a close is a timer's effect, stamped at its due stamp, carries the deadline
-//! that it closes, the winner in `bidder` and the price in `amt` ("" and 0 if none). A cancelled lot closes when it was
-//! cancelled, to nobody, and was asked for.
+//! A close is timestamped with the deadline that it closes. It has the winner in `bidder` and the price in `amt`, or ""
+//! and 0. A cancelled auction closes at any time without a winner, and needs a cancel request.
 //!
-//! Lateness is judged only where it is *certain*: from the newest acknowledged bid of the shard we know a moment at
-//! which its clock had surely read that stamp; from there the clock can't have needed longer than real time, unless a
-//! fault or a hold came between. A viewer whose stream was opened after that moment is waited for from then.
+//! Lateness is reported only when it is certain. The shard's latest acknowledged bid gives a moment by which the clock
+//! had reached that bid's timestamp. From there it advances with real time, unless a fault or clock stall intervenes.
+//! For a viewer that connected after the close was due, lateness counts from the connection.
 //!
-//! So is earliness: a close can be stamped rightly and fired too soon, and then only the harness's clock tells.
+//! A close can also have the right timestamp and fire too soon, which only the harness's clock reveals:
 //!
 //! ```text
-//!   a bid is called ------ its stamp is read ---------------------------- the clock reads the close's stamp
-//!        inv                 (at or after inv)         at least (close.ct - ct) / 1.005 after inv ^
+//!   bid invoked ------ clock reads the bid's ct ------------------------ clock reaches the close's ct
+//!       inv               (at or after inv)       at least (close.ct - ct) / 1.005 after inv ^
 //! ```
 //!
-//! No outage, hold or change of leader can shorten that way (they only make the clock stand), so it needs no exception:
-//! whoever sees the close, as an event, in a snapshot or in an answer, before its earliest moment (less 20 ms, as C9
-//! lets a clock gain) has seen it early.
+//! Outages, stalls and leader changes only stop the clock, so this bound has no exceptions. A close is early if anyone
+//! observes it (in an event, snapshot or response) more than 20 ms before the bound. C9 allows the same 20 ms.
 
-use super::{Outcome, c09_clock, timestamps::Stamps};
+use super::{CheckResult, c09_clock, timestamps::Backlogs};
 use crate::{
-    history::{Log, Nanos, Place},
-    index::{Auction, Book},
+    history::{Location, Log, Nanos},
+    index::{Auction, HistoryIndex},
 };
 use std::collections::HashMap;
 
-/// The news of a close may be this late at a viewer, beyond `eps_ms`. More than G4's 100 ms, which are the commit's: from there
-/// the news takes its way to a viewer, on machines that the load shares and fills. Rows of `docs/benchmarks.md` hold closer.
-const LATE_MAX_MS: f64 = 250.0;
-/// A clock may be this much faster than real time before it is caught (G5).
-const FASTEST: f64 = 1.005;
+/// Allowed lateness of a close at a viewer, in addition to `eps_ms`. G4's 100 ms cover only the commit. This limit also
+/// covers delivery, on a machine shared with the load generator. `docs/benchmarks.md` has the measured values.
+const MAX_LATENESS_MS: f64 = 250.0;
+/// The highest rate, relative to real time, at which a clock can run undetected (G5).
+const MAX_CLOCK_RATE: f64 = 1.005;
 
-pub(super) fn check(book: &Book<'_>) -> Outcome {
-    let mut out = Outcome::new("C8", "one close, right and in time");
+pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
+    let mut out = CheckResult::new("C8", "one close, right and in time");
     let mut open = 0;
-    for (a, auction) in &book.auctions {
+    for (a, auction) in &index.auctions {
         out.judged += 1;
         let closes: Vec<_> = auction.versions.iter().filter(|(log, _)| log.ty == "close").collect();
-        let Some((close, place)) = closes.first() else {
+        let Some((close, location)) = closes.first() else {
             open += 1;
             continue;
         };
         if closes.len() > 1 {
             out.fail(
                 format!("{a}: closed {} times", closes.len()),
-                closes.iter().map(|(_, place)| *place).collect(),
+                closes.iter().map(|(_, location)| *location).collect(),
             );
         }
         if let Some((_, after)) = auction.version(close.seq + 1).filter(|(log, _)| log.ty != "close") {
-            out.fail(format!("{a}: goes on after its close"), vec![*place, *after]);
+            out.fail(format!("{a}: has events after its close"), vec![*location, *after]);
         }
-        one(book, a, auction, close, *place, &mut out);
+        check_close(index, a, auction, close, *location, &mut out);
     }
     if open > 0 {
         out.unknown(format!("{open} auctions never closed in this history"));
     }
-    late(book, &mut out);
-    early(book, &mut out);
+    check_lateness(index, &mut out);
+    check_earliness(index, &mut out);
     out
 }
 
-fn one(book: &Book<'_>, a: &str, auction: &Auction<'_>, close: &Log, place: Place, out: &mut Outcome) {
+fn check_close(
+    index: &HistoryIndex<'_>,
+    a: &str,
+    auction: &Auction<'_>,
+    close: &Log,
+    location: Location,
+    out: &mut CheckResult,
+) {
     let before = &auction.versions[..close.seq as usize - 1];
     let last = before.last().copied();
-    let nobody = close.bidder.is_empty() && close.amt.unwrap_or(0) == 0;
-    let cancelled = nobody
-        && book
+    let no_winner = close.bidder.is_empty() && close.amt.unwrap_or(0) == 0;
+    let cancelled = no_winner
+        && index
             .ops
             .iter()
             .any(|op| op.inv.a == a && op.inv.arg.as_deref() == Some("cancel"));
     if cancelled {
         return;
     }
-    let lines: Vec<Place> = last.map(|(_, place)| place).into_iter().chain([place]).collect();
+    let lines: Vec<Location> = last
+        .map(|(_, location)| location)
+        .into_iter()
+        .chain([location])
+        .collect();
     let due = last.map_or(close.dl, |(log, _)| log.dl);
     if close.dl != due {
         out.fail(
-            format!("{a}: closes deadline {}, but it was {due}", close.dl),
+            format!("{a}: the close has deadline {}, expected {due}", close.dl),
             lines.clone(),
         );
     }
@@ -85,17 +94,21 @@ fn one(book: &Book<'_>, a: &str, auction: &Auction<'_>, close: &Log, place: Plac
         out.fail(format!("{a}: closed {} ms early", close.dl - close.ct), lines);
     } else if close.ct > close.dl {
         out.fail(
-            format!("{a}: closed at {}, not at its due stamp {}", close.ct, close.dl),
+            format!("{a}: closed at {}, not at its deadline {}", close.ct, close.dl),
             lines,
         );
     }
     let best = before.iter().rev().find(|(log, _)| log.ty == "bid");
     let winner = best.map_or(("", 0), |(log, _)| (log.bidder.as_str(), log.amt.unwrap_or(0)));
     if (close.bidder.as_str(), close.amt.unwrap_or(0)) != winner {
-        let lines = best.map(|(_, place)| *place).into_iter().chain([place]).collect();
+        let lines = best
+            .map(|(_, location)| *location)
+            .into_iter()
+            .chain([location])
+            .collect();
         out.fail(
             format!(
-                "{a}: sold to {:?} at {:?}, the last bid says otherwise",
+                "{a}: sold to {:?} at {:?}, which does not match the last bid",
                 close.bidder, close.amt
             ),
             lines,
@@ -103,67 +116,67 @@ fn one(book: &Book<'_>, a: &str, auction: &Auction<'_>, close: &Log, place: Plac
     }
 }
 
-/// How late the news of each close certainly was, at the first viewer that got it.
-fn late(book: &Book<'_>, out: &mut Outcome) {
-    let limit = LATE_MAX_MS + book.meta().eps_ms as f64;
-    let readings = Stamps::of(book).readings(book);
-    // Whoever wasn't watching (its node had died, and it had not found another) hears of it when it is again.
-    let opens = book.subs.iter().filter(|(sub, _)| sub.ev == "open");
+/// Checks a lower bound on each close's lateness at the first viewer that received it.
+fn check_lateness(index: &HistoryIndex<'_>, out: &mut CheckResult) {
+    let limit = MAX_LATENESS_MS + index.meta().eps_ms as f64;
+    let readings = Backlogs::of(index).readings(index);
+    // A viewer that was disconnected cannot receive the close before it reconnects.
+    let opens = index.subscriptions.iter().filter(|(sub, _)| sub.ev == "open");
     let opened: HashMap<u64, Nanos> = opens.map(|(sub, _)| (sub.sub, sub.t)).collect();
-    let mut first: HashMap<&str, (Nanos, Nanos, Place)> = HashMap::new();
-    for (evt, place) in book.evts.iter().filter(|(evt, _)| evt.ty == "close") {
-        let watched = opened.get(&evt.sub).copied().unwrap_or(Nanos::MIN);
-        first.entry(&evt.a).or_insert((evt.t, watched, *place));
+    let mut first: HashMap<&str, (Nanos, Nanos, Location)> = HashMap::new();
+    for (evt, location) in index.events.iter().filter(|(evt, _)| evt.ty == "close") {
+        let connected_at = opened.get(&evt.sub).copied().unwrap_or(Nanos::MIN);
+        first.entry(&evt.a).or_insert((evt.t, connected_at, *location));
     }
     let mut worst: f64 = 0.0;
-    for (a, (t, watched, place)) in first {
-        let Some(auction) = book.auctions.get(a) else { continue };
+    for (a, (t, connected_at, location)) in first {
+        let Some(auction) = index.auctions.get(a) else { continue };
         let Some((close, at)) = auction.versions.last().filter(|(log, _)| log.ty == "close") else {
             continue;
         };
         let acks = readings.get(&auction.shard).map_or(&[][..], Vec::as_slice);
-        // Of what was answered by then, the newest that isn't after the close: what others bid since says nothing.
+        // Use the latest bid that was acknowledged by then and timestamped no later than the close.
         let before = &acks[..acks.partition_point(|ack| ack.read <= close.ct)];
         let Some(ack) = before.iter().rfind(|ack| ack.ret <= t) else {
             continue;
         };
         let (seen, due) = (ack.ret, ack.ret + (close.ct - ack.read) as i64 * 1_000_000);
-        // What happens after the news had to be there is no excuse.
+        // A fault that starts after the limit has passed does not excuse the delay.
         let until = t.min(due + (limit * 1e6) as i64);
-        if disturbed(book, seen, until, auction.shard) {
+        if disturbed(index, seen, until, auction.shard) {
             continue;
         }
-        let late = super::ms(t - due.max(watched));
+        let late = super::ms(t - due.max(connected_at));
         worst = worst.max(late);
         if late > limit {
             out.fail(
                 format!("{a}: the close was {late:.0} ms late at its first viewer"),
-                vec![*at, place],
+                vec![*at, location],
             );
         }
     }
     out.figure("close_late_ms_max", worst);
 }
 
-/// A stamp that a shard's clock certainly didn't read before a moment: (stamp, moment, the lines that show it).
-type Bound = (u64, Nanos, Vec<Place>);
+/// The shard clock did not read this timestamp before this moment: (timestamp, moment, history lines).
+type ClockBound = (u64, Nanos, Vec<Location>);
 
-/// How early each close certainly was, at the first who saw it.
-fn early(book: &Book<'_>, out: &mut Outcome) {
-    let (bounds, seen) = (bounds(book), sightings(book));
+/// Checks a lower bound on how early each close was first observed.
+fn check_earliness(index: &HistoryIndex<'_>, out: &mut CheckResult) {
+    let (bounds, seen) = (bounds(index), first_observations(index));
     let (mut worst, mut timed, mut untimed) = (f64::NEG_INFINITY, 0, 0);
-    for (a, auction) in &book.auctions {
-        let (Some((close, at)), Some((t, place))) = (
+    for (a, auction) in &index.auctions {
+        let (Some((close, at)), Some((t, location))) = (
             auction.closed.and_then(|seq| auction.version(seq)),
             seen.get(a).copied(),
         ) else {
             continue;
         };
         let bounds = bounds.get(&auction.shard).map_or(&[][..], Vec::as_slice);
-        // The clock never goes back, so only stamps before the close's say when it can have come to it. Its own stamp
-        // doesn't: over an outage the clock stands, and bids may get the stamp that it came to long ago.
+        // Only timestamps strictly below the close's give a bound. During an outage the clock is stopped, so a bid can
+        // get the close's own timestamp long after the clock reached it.
         let before = &bounds[..bounds.partition_point(|(ct, ..)| *ct < close.ct)];
-        let earliest = |(ct, inv, _): &Bound| *inv + ((close.ct - ct) as f64 * 1e6 / FASTEST) as Nanos;
+        let earliest = |(ct, inv, _): &ClockBound| *inv + ((close.ct - ct) as f64 * 1e6 / MAX_CLOCK_RATE) as Nanos;
         let Some(bound) = before.iter().max_by_key(|bound| earliest(bound)) else {
             untimed += 1;
             continue;
@@ -171,10 +184,10 @@ fn early(book: &Book<'_>, out: &mut Outcome) {
         timed += 1;
         let ahead = super::ms(earliest(bound) - t);
         worst = worst.max(ahead);
-        if ahead > c09_clock::RISE_MAX_MS {
+        if ahead > c09_clock::MAX_GAIN_MS {
             out.fail(
-                format!("{a}: the close was seen {ahead:.0} ms before the clock can have read its deadline"),
-                bound.2.iter().copied().chain([*at, place]).collect(),
+                format!("{a}: the close was observed {ahead:.0} ms before the clock can have reached its deadline"),
+                bound.2.iter().copied().chain([*at, location]).collect(),
             );
         }
     }
@@ -184,33 +197,33 @@ fn early(book: &Book<'_>, out: &mut Outcome) {
     }
     if untimed > 0 {
         out.unknown(format!(
-            "{untimed} closes can't be timed: nothing was acknowledged in their shard before"
+            "{untimed} closes cannot be timed: their shard has no earlier acknowledgement"
         ));
     }
 }
 
-/// Per shard, in order of stamp: acknowledged bids, and acknowledged opens (each auction that closed had one).
-fn bounds(book: &Book<'_>) -> HashMap<u32, Vec<Bound>> {
-    let mut shards: HashMap<u32, Vec<Bound>> = HashMap::new();
-    let stamps = Stamps::of(book);
-    for (shard, readings) in stamps.readings(book) {
+/// Bounds per shard, sorted by timestamp, from acknowledged bids and opens. Every closed auction has an open.
+fn bounds(index: &HistoryIndex<'_>) -> HashMap<u32, Vec<ClockBound>> {
+    let mut shards: HashMap<u32, Vec<ClockBound>> = HashMap::new();
+    let backlogs = Backlogs::of(index);
+    for (shard, readings) in backlogs.readings(index) {
         let bounds = readings.into_iter().map(|r| (r.read, r.inv, r.lines));
         shards.entry(shard).or_default().extend(bounds);
     }
-    // Asked again, the answer tells of the first time: the stamp was read after the first call, not after the last.
+    // A retry returns the original result, so the clock was read after the first invocation, not the last.
     let mut called: HashMap<&str, Nanos> = HashMap::new();
-    for op in book.ops.iter().filter(|op| op.inv.f == "open") {
+    for op in index.ops.iter().filter(|op| op.inv.f == "open") {
         let first = called.entry(&op.inv.a).or_insert(op.inv.t);
         *first = op.inv.t.min(*first);
     }
-    for op in book.ops.iter().filter(|op| op.inv.f == "open" && op.ok().is_some()) {
-        let auction = book.auctions.get(op.inv.a.as_str());
-        if let Some((auction, (log, place))) = auction.and_then(|auction| Some((auction, auction.version(1)?)))
+    for op in index.ops.iter().filter(|op| op.inv.f == "open" && op.ok().is_some()) {
+        let auction = index.auctions.get(op.inv.a.as_str());
+        if let Some((auction, (log, location))) = auction.and_then(|auction| Some((auction, auction.version(1)?)))
             && log.ty == "open"
             && let Some(first) = called.get(op.inv.a.as_str())
         {
-            let (read, line) = stamps.read(&log.a, log.seq, log.ct);
-            let lines = op.lines().into_iter().chain([*place]).chain(line).collect();
+            let (read, line) = backlogs.read(&log.a, log.seq, log.ct);
+            let lines = op.lines().into_iter().chain([*location]).chain(line).collect();
             shards.entry(auction.shard).or_default().push((read, *first, lines));
         }
     }
@@ -218,33 +231,33 @@ fn bounds(book: &Book<'_>) -> HashMap<u32, Vec<Bound>> {
     shards
 }
 
-/// When anyone first saw each auction closed.
-fn sightings<'h>(book: &Book<'h>) -> HashMap<&'h str, (Nanos, Place)> {
+/// When each auction was first observed as closed.
+fn first_observations<'h>(index: &HistoryIndex<'h>) -> HashMap<&'h str, (Nanos, Location)> {
     let closed = |a: &str, seq: u64| {
-        let auction = book.auctions.get(a);
+        let auction = index.auctions.get(a);
         auction
             .and_then(|auction| auction.closed)
             .is_some_and(|closed| seq >= closed)
     };
-    let evts = book.evts.iter().filter(|(evt, _)| evt.ty != "chat");
-    let evts = evts.map(|(evt, place)| (evt.a.as_str(), evt.seq, evt.t, *place));
-    let rets = book.ops.iter().filter_map(|op| {
-        let (ret, place) = op.ret?;
-        Some((op.inv.a.as_str(), ret.seq?, ret.t, place))
+    let events = index.events.iter().filter(|(evt, _)| evt.ty != "chat");
+    let events = events.map(|(evt, location)| (evt.a.as_str(), evt.seq, evt.t, *location));
+    let rets = index.ops.iter().filter_map(|op| {
+        let (ret, location) = op.ret?;
+        Some((op.inv.a.as_str(), ret.seq?, ret.t, location))
     });
-    let mut first: HashMap<&str, (Nanos, Place)> = HashMap::new();
-    for (a, _, t, place) in evts.chain(rets).filter(|(a, seq, ..)| closed(a, *seq)) {
-        let known = first.entry(a).or_insert((t, place));
-        *known = (*known).min((t, place));
+    let mut first: HashMap<&str, (Nanos, Location)> = HashMap::new();
+    for (a, _, t, location) in events.chain(rets).filter(|(a, seq, ..)| closed(a, *seq)) {
+        let known = first.entry(a).or_insert((t, location));
+        *known = (*known).min((t, location));
     }
     first
 }
 
-/// Whether a fault or a hold lies between two moments.
-pub(super) fn disturbed(book: &Book<'_>, from: Nanos, to: Nanos, shard: u32) -> bool {
-    let fault = book.faults.iter().any(|fault| fault.from < to && from < fault.to);
-    let held = book
-        .helds
+/// Whether a fault, or a clock stall of `shard`, overlaps the interval.
+pub(super) fn disturbed(index: &HistoryIndex<'_>, from: Nanos, to: Nanos, shard: u32) -> bool {
+    let fault = index.faults.iter().any(|fault| fault.from < to && from < fault.to);
+    let held = index
+        .stalls
         .iter()
         .any(|(held, _)| held.shard == shard && from < held.t && held.t - (held.dms as i64) * 1_000_000 < to);
     fault || held
@@ -254,17 +267,17 @@ pub(super) fn disturbed(book: &Book<'_>, from: Nanos, to: Nanos, shard: u32) -> 
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::history::{Evt, History, Inv, Record, Ret};
+    use crate::history::{Completion, History, Invocation, Record, ViewerEvent};
 
     const MS: Nanos = 1_000_000;
 
-    /// An auction that opens at stamp 1,000 (called at 5,000 ms) and closes at stamp 11,000; its close is seen at `seen` ms.
-    /// A bid in its shard is called at `bid.0` ms and gets stamp `bid.1`.
+    /// An auction opens at shard time 1,000 (invoked at 5,000 ms) and closes at 11,000. The close is observed at `seen`
+    /// ms. `bid` is the (invocation time, timestamp) of a bid in the same shard.
     fn failed(bid: Option<(i64, u64)>, seen: i64) -> bool {
         failed_after(&[5_000], bid, seen)
     }
 
-    /// The same; it was asked to open at each of `calls`, of which the last was answered.
+    /// Like `failed`, with the open invoked at each of `calls`. Only the last call is acknowledged.
     fn failed_after(calls: &[i64], bid: Option<(i64, u64)>, seen: i64) -> bool {
         let log = |seq, ty: &str, ct, dl| {
             Record::Log(Log {
@@ -279,23 +292,23 @@ mod tests {
             })
         };
         let inv = |op, f: &str, a: &str, t| {
-            Record::Inv(Inv {
+            Record::Invocation(Invocation {
                 t: t * MS,
                 p: op,
                 op,
                 f: f.into(),
                 a: a.into(),
-                ..Inv::default()
+                ..Invocation::default()
             })
         };
         let ok = |op, t, ct| {
-            Record::Ret(Ret {
+            Record::Completion(Completion {
                 t: t * MS,
                 p: op,
                 op,
                 st: "ok".into(),
                 ct,
-                ..Ret::default()
+                ..Completion::default()
             })
         };
         let mut records = Vec::new();
@@ -305,7 +318,7 @@ mod tests {
         let last = calls.len() as u64 - 1;
         records.push(ok(10 + last, calls[last as usize] + 4, None));
         if let Some((t, ct)) = bid {
-            // Of another auction of the shard, so that the one that closes stays as it is.
+            // The bid goes to another auction of the shard, so it does not affect the one that closes.
             records.extend([inv(2, "bid", "y", t), ok(2, t + 5, Some(ct))]);
             records.push(Record::Log(Log {
                 a: "y".into(),
@@ -315,52 +328,67 @@ mod tests {
             }));
         }
         let (t, a, ty) = (seen * MS, "x".into(), "close".into());
-        records.push(Record::Evt(Evt {
+        records.push(Record::ViewerEvent(ViewerEvent {
             t,
             a,
             ty,
             seq: 2,
-            ..Evt::default()
+            ..ViewerEvent::default()
         }));
         records.extend([log(1, "open", 1_000, 11_000), log(2, "close", 11_000, 11_000)]);
         let history = History::of(&records);
-        let mut out = Outcome::new("C8", "test");
-        early(&Book::of(&history), &mut out);
+        let mut out = CheckResult::new("C8", "test");
+        check_earliness(&HistoryIndex::of(&history), &mut out);
         out.status() == super::super::Status::Fail
     }
 
     #[test]
-    fn early_is_what_no_clock_can_explain() {
+    fn a_close_is_early_if_no_allowed_clock_explains_it() {
         for (what, bid, seen, fails) in [
             ("in time", None, 15_000, false),
-            // 10 s at half a percent are 50 ms, and 20 are let go.
-            ("as fast as a bad clock may be", None, 14_931, false),
-            ("faster than any clock may be", None, 14_929, true),
-            // Time that was lost moves the earliest moment: 3 s of outage were seen by a bid at stamp 2,000.
+            // The allowance is 0.5% of 10 s, plus 20 ms.
+            ("the fastest allowed clock", None, 14_931, false),
+            ("faster than allowed", None, 14_929, true),
+            // A bid with timestamp 2,000 reveals 3 s of outage, which moves the bound.
             ("after an outage, in time", Some((9_000, 2_000)), 18_000, false),
-            ("an outage that gave nothing back", Some((9_000, 2_000)), 17_900, true),
+            ("the clock counted an outage", Some((9_000, 2_000)), 17_900, true),
             (
-                "an outage that no bid saw explains late, not early",
+                "an unobserved outage makes a close late, not early",
                 None,
                 18_000,
                 false,
             ),
-            // A stamp after the close's says nothing of it.
-            ("a later stamp", Some((14_990, 11_001)), 14_991, false),
-            ("a bid at the very stamp", Some((14_990, 11_000)), 14_991, false),
-            // Its leader fell when the close was out: the next one stands at this stamp, and gives it to bids.
-            ("the very stamp, called later", Some((15_040, 11_000)), 15_000, false),
-            ("just before it, called later", Some((15_040, 10_999)), 15_000, true),
+            // A timestamp after the close's gives no bound.
+            ("a later timestamp", Some((14_990, 11_001)), 14_991, false),
+            (
+                "a bid with the close's timestamp",
+                Some((14_990, 11_000)),
+                14_991,
+                false,
+            ),
+            // The leader failed after the close. Its successor's clock stays at that time and assigns it to bids.
+            (
+                "the close's timestamp, invoked later",
+                Some((15_040, 11_000)),
+                15_000,
+                false,
+            ),
+            (
+                "the timestamp before it, invoked later",
+                Some((15_040, 10_999)),
+                15_000,
+                true,
+            ),
         ] {
             assert_eq!(failed(bid, seen), fails, "{what}");
         }
     }
 
     #[test]
-    fn an_opening_that_was_asked_for_twice_counts_from_the_first_time() {
+    fn a_retried_open_counts_from_the_first_invocation() {
         assert!(
             !failed_after(&[5_000, 9_000], None, 15_000),
-            "opened when it was first asked"
+            "opened at the first invocation"
         );
         assert!(failed_after(&[5_000, 9_000], None, 14_000), "too early for either");
     }

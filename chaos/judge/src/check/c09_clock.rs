@@ -1,104 +1,111 @@
-//! C9, the clock: a shard's clock is never ahead of where it was against the harness's, and falls back only where time
-//! was declared lost.
+//! C9: a shard clock never gains on the harness's clock, and loses only the time of faults and reported stalls (G5).
 //!
-//! Source: G5; `rushroom-history/1`. theta = reading - harness clock. Each acknowledged bid bounds it: the clock was read
-//! between the call and the answer, so theta lies in [reading - ret, reading - inv]; the reading is the bid's stamp, but
-//! for those of a lane that was behind (`stamps`). Two disjoint intervals are a *certain* step.
-//! - Rise: never more than 20 ms (that would be bidding time taken away).
-//! - Fall: at most eps outside faults and holds; over a fault or a hold at most its length plus eps.
+//! Let offset = shard clock - harness clock. The shard clock was read between a bid's invocation and its
+//! acknowledgement, so each acknowledged bid bounds the offset to [reading - ret, reading - inv]. The reading is
+//! normally the bid's timestamp; see `timestamps` for the exception. Two disjoint intervals prove that the offset
+//! changed.
 //!
-//! One sweep: with A(t) = length of faults and holds up to t plus eps for each that began by then, a fall between i and
-//! j is too large iff (lo_i + A(inv_i)) - (hi_j + A(ret_j)) > eps: a running maximum does for all pairs.
+//! - It may rise by at most 20 ms, because a gain takes bidding time away.
+//! - It may fall by eps, plus the length of each fault or stall, plus eps for each of those.
+//!
+//! Let A(t) be the total length of faults and stalls up to t, plus eps for each that has begun. The fall from i to j is
+//! too large iff (lo_i + A(inv_i)) - (hi_j + A(ret_j)) > eps, so a running maximum checks all pairs in one pass.
 
 use super::{
-    Outcome,
-    timestamps::{self, Reading, Stamps},
+    CheckResult,
+    timestamps::{self, Backlogs, ClockReading},
 };
-use crate::{history::Nanos, index::Book};
+use crate::{history::Nanos, index::HistoryIndex};
 use std::collections::HashSet;
 
-/// A certain gain up to this is no jump.
-pub(super) const RISE_MAX_MS: f64 = 20.0;
+/// Largest proven gain that does not count as a jump.
+pub(super) const MAX_GAIN_MS: f64 = 20.0;
 
-impl Reading {
-    /// Bounds of theta, ms.
-    fn theta(&self) -> (f64, f64) {
+impl ClockReading {
+    /// Lower and upper bound of the clock offset, in milliseconds.
+    fn offset_bounds(&self) -> (f64, f64) {
         let read = self.read as f64;
         (read - super::ms(self.ret), read - super::ms(self.inv))
     }
 }
 
-pub(super) fn check(book: &Book<'_>) -> Outcome {
-    let mut out = Outcome::new("C9", "the clock neither jumps nor slips");
-    let eps = book.meta().eps_ms as f64;
+pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
+    let mut out = CheckResult::new("C9", "the clock neither jumps nor slips");
+    let eps = index.meta().eps_ms as f64;
     let mut worst = (0.0_f64, 0.0_f64);
-    for (shard, readings) in Stamps::of(book).readings(book) {
-        let allowance = Allowance::of(book, shard, eps);
+    for (shard, readings) in Backlogs::of(index).readings(index) {
+        let allowance = LossAllowance::of(index, shard, eps);
         out.judged += readings.len() as u64;
         let (rise, fall) = sweep(shard, &readings, &allowance, eps, &mut out);
         worst = (worst.0.max(rise), worst.1.max(fall));
     }
     out.figure("certain_rise_ms_max", worst.0);
     out.figure("certain_fall_ms_max", worst.1);
-    timestamps::judge(book, &mut out);
-    held_share(book, &mut out);
+    timestamps::check_backlogs(index, &mut out);
+    check_stall_share(index, &mut out);
     out
 }
 
-fn sweep(shard: u32, readings: &[Reading], allowance: &Allowance, eps: f64, out: &mut Outcome) -> (f64, f64) {
-    let (mut least_hi, mut most_lo): (Option<(f64, &Reading)>, Option<(f64, &Reading)>) = (None, None);
+fn sweep(
+    shard: u32,
+    readings: &[ClockReading],
+    allowance: &LossAllowance,
+    eps: f64,
+    out: &mut CheckResult,
+) -> (f64, f64) {
+    let (mut min_hi, mut max_lo): (Option<(f64, &ClockReading)>, Option<(f64, &ClockReading)>) = (None, None);
     let (mut rise_max, mut fall_max) = (0.0_f64, 0.0_f64);
     for reading in readings {
-        let (lo, hi) = reading.theta();
-        let pair = |other: &Reading| other.lines.iter().chain(&reading.lines).copied().collect::<Vec<_>>();
-        if let Some((least, other)) = least_hi {
-            rise_max = rise_max.max(lo - least);
-            if lo - least > RISE_MAX_MS {
+        let (lo, hi) = reading.offset_bounds();
+        let pair = |other: &ClockReading| other.lines.iter().chain(&reading.lines).copied().collect::<Vec<_>>();
+        if let Some((lowest, other)) = min_hi {
+            rise_max = rise_max.max(lo - lowest);
+            if lo - lowest > MAX_GAIN_MS {
                 out.fail(
-                    format!("shard {shard}: the clock gained {:.1} ms for certain", lo - least),
+                    format!("shard {shard}: the clock gained at least {:.1} ms", lo - lowest),
                     pair(other),
                 );
-                // Go on from here: one jump, one finding.
-                least_hi = None;
+                // Restart here, so that one jump yields one finding.
+                min_hi = None;
             }
         }
-        let back = hi + allowance.at(reading.ret);
-        if let Some((most, other)) = most_lo {
-            fall_max = fall_max.max(most - back);
-            if most - back > eps {
-                let lost = most - back;
+        let adjusted_hi = hi + allowance.at(reading.ret);
+        if let Some((highest, other)) = max_lo {
+            fall_max = fall_max.max(highest - adjusted_hi);
+            if highest - adjusted_hi > eps {
+                let lost = highest - adjusted_hi;
                 out.fail(
-                    format!("shard {shard}: the clock lost {lost:.1} ms beyond what was declared"),
+                    format!("shard {shard}: the clock lost {lost:.1} ms beyond faults and reported stalls"),
                     pair(other),
                 );
-                most_lo = None;
+                max_lo = None;
             }
         }
-        if least_hi.is_none_or(|(least, _)| hi < least) {
-            least_hi = Some((hi, reading));
+        if min_hi.is_none_or(|(lowest, _)| hi < lowest) {
+            min_hi = Some((hi, reading));
         }
-        let forth = lo + allowance.at(reading.inv);
-        if most_lo.is_none_or(|(most, _)| forth > most) {
-            most_lo = Some((forth, reading));
+        let adjusted_lo = lo + allowance.at(reading.inv);
+        if max_lo.is_none_or(|(highest, _)| adjusted_lo > highest) {
+            max_lo = Some((adjusted_lo, reading));
         }
     }
     (rise_max, fall_max)
 }
 
-/// What the clock may have lost by a moment: faults and holds up to then, and eps for each.
-struct Allowance {
+/// A(t) of the module documentation: the time that the clock may have lost by a given moment.
+struct LossAllowance {
     eps: f64,
-    /// Disjoint intervals, and how many faults and holds had begun by the start of each: (from, to, lost before, begun).
+    /// Merged, disjoint intervals: (from, to, milliseconds covered by earlier intervals).
     spans: Vec<(Nanos, Nanos, f64)>,
-    begun: Vec<Nanos>,
+    starts: Vec<Nanos>,
 }
 
-impl Allowance {
-    fn of(book: &Book<'_>, shard: u32, eps: f64) -> Allowance {
-        let mut spans: Vec<(Nanos, Nanos)> = book.faults.iter().map(|fault| (fault.from, fault.to)).collect();
-        spans.extend(holds(book, shard).map(|(t, dms)| (t - dms * 1_000_000, t)));
-        let mut begun: Vec<Nanos> = spans.iter().map(|(from, _)| *from).collect();
-        begun.sort_unstable();
+impl LossAllowance {
+    fn of(index: &HistoryIndex<'_>, shard: u32, eps: f64) -> LossAllowance {
+        let mut spans: Vec<(Nanos, Nanos)> = index.faults.iter().map(|fault| (fault.from, fault.to)).collect();
+        spans.extend(stalls(index, shard).map(|(t, dms)| (t - dms * 1_000_000, t)));
+        let mut starts: Vec<Nanos> = spans.iter().map(|(from, _)| *from).collect();
+        starts.sort_unstable();
         spans.sort_unstable();
         let mut merged: Vec<(Nanos, Nanos, f64)> = Vec::new();
         for (from, to) in spans {
@@ -112,10 +119,10 @@ impl Allowance {
                 }
             }
         }
-        Allowance {
+        LossAllowance {
             eps,
             spans: merged,
-            begun,
+            starts,
         }
     }
 
@@ -125,45 +132,46 @@ impl Allowance {
             let (from, to, before) = self.spans[i];
             before + super::ms(to.min(t) - from)
         });
-        lost + self.eps * self.begun.partition_point(|from| *from <= t) as f64
+        lost + self.eps * self.starts.partition_point(|from| *from <= t) as f64
     }
 }
 
-/// Declared holds of a shard as they were seen: (moment, ms).
-fn holds<'b>(book: &'b Book<'_>, shard: u32) -> impl Iterator<Item = (Nanos, i64)> + 'b {
-    book.helds
+/// The reported clock stalls of a shard: (time observed, length in milliseconds).
+fn stalls<'b>(index: &'b HistoryIndex<'_>, shard: u32) -> impl Iterator<Item = (Nanos, i64)> + 'b {
+    index
+        .stalls
         .iter()
-        .filter(move |(held, _)| held.shard == shard)
-        .map(|(held, _)| (held.t, held.dms as i64))
+        .filter(move |(stall, _)| stall.shard == shard)
+        .map(|(stall, _)| (stall.t, stall.dms as i64))
 }
 
-/// Holds over 1 % of fault-free time: the machine was too slow for the run to say anything about clocks.
-fn held_share(book: &Book<'_>, out: &mut Outcome) {
+/// Marks the run inconclusive if stalls exceed 1% of fault-free time: the machine was too slow to test clocks.
+fn check_stall_share(index: &HistoryIndex<'_>, out: &mut CheckResult) {
     let mut faulty = 0;
     let mut until = Nanos::MIN;
-    for fault in &book.faults {
+    for fault in &index.faults {
         faulty += (fault.to - fault.from.max(until)).max(0);
         until = until.max(fault.to);
     }
-    let free = super::ms((book.last - book.first).max(0) - faulty);
-    let shards: HashSet<u32> = book.auctions.values().map(|auction| auction.shard).collect();
+    let fault_free_ms = super::ms((index.last - index.first).max(0) - faulty);
+    let shards: HashSet<u32> = index.auctions.values().map(|auction| auction.shard).collect();
     let outside = |t: Nanos| {
-        !book
+        !index
             .faults
             .iter()
             .any(|fault| fault.from <= t && t <= fault.to + 1_000_000_000)
     };
-    let held: u64 = book
-        .helds
+    let stalled_ms: u64 = index
+        .stalls
         .iter()
-        .filter(|(held, _)| outside(held.t))
-        .map(|(held, _)| held.dms)
+        .filter(|(stall, _)| outside(stall.t))
+        .map(|(stall, _)| stall.dms)
         .sum();
-    let share = held as f64 / (free * shards.len().max(1) as f64).max(1.0);
+    let share = stalled_ms as f64 / (fault_free_ms * shards.len().max(1) as f64).max(1.0);
     out.figure("held_percent", share * 100.0);
-    if free > 0.0 && share > 0.01 {
+    if fault_free_ms > 0.0 && share > 0.01 {
         out.unknown(format!(
-            "the clocks were held for {:.1} % of the time without a fault",
+            "the clocks stalled for {:.1}% of the fault-free time",
             share * 100.0
         ));
     }

@@ -1,55 +1,60 @@
-//! C10, streams: a viewer gets every event of an auction, once, in order, across reconnects; each is the log's.
+//! C10: a viewer receives every event of an auction once and in order, across reconnects, and each matches the log
+//! (G8).
 //!
-//! Source: G8. A connection starts with a snapshot or goes on right after the version that the viewer asked to resume
-//! from. On a resume a snapshot may jump only over more
-//! events than the declared window keeps. Whoever is connected when
-//! the run ends has the log's last event, and that is everybody whom the run had (`viewers`).
+//! A connection starts with a snapshot, or with the event after the requested resume version. On a resume, a snapshot
+//! is allowed only if the viewer missed more events than the declared window keeps. At the end of the run all of its
+//! `viewers` must be connected and have the log's last event.
 
-use super::Outcome;
+use super::CheckResult;
 use crate::{
-    history::{Evt, Nanos, Place, Sub},
-    index::Book,
+    history::{Location, Nanos, Subscription, ViewerEvent},
+    index::HistoryIndex,
 };
 use std::collections::HashMap;
 
-/// Where one viewer of one auction is.
+/// The state of one viewer of one auction.
 #[derive(Default)]
-struct Viewer {
-    /// The newest version seen, over all its connections.
+struct ViewerState {
+    /// The latest version received on any connection.
     seen: u64,
-    /// The open connection: (its number, where it asked to resume, whether anything came yet, its line).
-    open: Option<(u64, u64, bool, Place)>,
-    /// Line of the newest event.
-    line: Option<Place>,
+    /// The open connection: (id, resume version, whether it has received anything, its history line).
+    open: Option<(u64, u64, bool, Location)>,
+    /// History line of the latest event.
+    line: Option<Location>,
 }
 
 enum Step<'h> {
-    Sub(&'h Sub),
-    Evt(&'h Evt),
+    Subscription(&'h Subscription),
+    ViewerEvent(&'h ViewerEvent),
 }
 
-pub(super) fn check(book: &Book<'_>) -> Outcome {
-    let mut out = Outcome::new("C10", "viewers' streams have no gap");
-    let window = book.meta().window;
-    let subs = book.subs.iter().map(|(sub, place)| (sub.t, *place, Step::Sub(sub)));
-    let evts = book
-        .evts
+pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
+    let mut out = CheckResult::new("C10", "viewers' streams have no gap");
+    let window = index.meta().window;
+    let subscriptions = index
+        .subscriptions
+        .iter()
+        .map(|(sub, location)| (sub.t, *location, Step::Subscription(sub)));
+    let events = index
+        .events
         .iter()
         .filter(|(evt, _)| evt.ty != "chat")
-        .map(|(evt, place)| (evt.t, *place, Step::Evt(evt)));
-    let mut steps: Vec<(Nanos, Place, Step<'_>)> = subs.chain(evts).collect();
-    steps.sort_by_key(|(t, place, _)| (*t, *place));
-    let mut viewers: HashMap<(u64, &str), Viewer> = HashMap::new();
-    for (_, place, step) in &steps {
+        .map(|(evt, location)| (evt.t, *location, Step::ViewerEvent(evt)));
+    let mut steps: Vec<(Nanos, Location, Step<'_>)> = subscriptions.chain(events).collect();
+    steps.sort_by_key(|(t, location, _)| (*t, *location));
+    let mut viewers: HashMap<(u64, &str), ViewerState> = HashMap::new();
+    for (_, location, step) in &steps {
         match step {
-            Step::Sub(sub) => turn(viewers.entry((sub.p, &sub.a)).or_default(), sub, *place, &mut out),
-            Step::Evt(evt) => {
+            Step::Subscription(sub) => {
+                on_subscription(viewers.entry((sub.p, &sub.a)).or_default(), sub, *location, &mut out)
+            }
+            Step::ViewerEvent(evt) => {
                 out.judged += 1;
-                take(
-                    book,
+                on_event(
+                    index,
                     viewers.entry((evt.p, &evt.a)).or_default(),
                     evt,
-                    *place,
+                    *location,
                     window,
                     &mut out,
                 );
@@ -57,26 +62,29 @@ pub(super) fn check(book: &Book<'_>) -> Outcome {
         }
     }
     for ((p, a), viewer) in &viewers {
-        let last = book.auctions.get(a).map_or(0, |auction| auction.versions.len() as u64);
+        let last = index.auctions.get(a).map_or(0, |auction| auction.versions.len() as u64);
         if let Some((.., at)) = viewer.open.filter(|_| viewer.seen < last) {
             let lines = [Some(at), viewer.line].into_iter().flatten().collect();
             out.fail(format!("{a}: viewer {p} ends at {} of {last}", viewer.seen), lines);
         }
     }
-    let there = viewers.values().filter(|viewer| viewer.open.is_some()).count() as u64;
-    if let Some(all) = book.meta().viewers.filter(|all| there < *all) {
-        out.fail(format!("{there} of {all} viewers are there at the end"), Vec::new());
+    let connected = viewers.values().filter(|viewer| viewer.open.is_some()).count() as u64;
+    if let Some(all) = index.meta().viewers.filter(|all| connected < *all) {
+        out.fail(
+            format!("only {connected} of {all} viewers are connected at the end"),
+            Vec::new(),
+        );
     }
     out
 }
 
-fn turn(viewer: &mut Viewer, sub: &Sub, place: Place, out: &mut Outcome) {
+fn on_subscription(viewer: &mut ViewerState, sub: &Subscription, location: Location, out: &mut CheckResult) {
     if sub.ev == "close" {
         viewer.open = None;
         return;
     }
     if sub.from != viewer.seen && sub.from != 0 {
-        let lines = viewer.line.into_iter().chain([place]).collect();
+        let lines = viewer.line.into_iter().chain([location]).collect();
         out.fail(
             format!(
                 "{}: viewer {} resumes from {}, not from {}",
@@ -85,29 +93,42 @@ fn turn(viewer: &mut Viewer, sub: &Sub, place: Place, out: &mut Outcome) {
             lines,
         );
     }
-    viewer.open = Some((sub.sub, sub.from, false, place));
+    viewer.open = Some((sub.sub, sub.from, false, location));
 }
 
-fn take(book: &Book<'_>, viewer: &mut Viewer, evt: &Evt, place: Place, window: u64, out: &mut Outcome) {
-    let Evt { a, p, seq, .. } = evt;
-    let lines = |line: Option<Place>| line.into_iter().chain([place]).collect::<Vec<_>>();
+fn on_event(
+    index: &HistoryIndex<'_>,
+    viewer: &mut ViewerState,
+    evt: &ViewerEvent,
+    location: Location,
+    window: u64,
+    out: &mut CheckResult,
+) {
+    let ViewerEvent { a, p, seq, .. } = evt;
+    let lines = |line: Option<Location>| line.into_iter().chain([location]).collect::<Vec<_>>();
     let Some((sub, from, started, opened)) = viewer.open else {
-        return out.fail(format!("{a}: viewer {p} got {seq} on no connection"), vec![place]);
+        return out.fail(
+            format!("{a}: viewer {p} received {seq} while disconnected"),
+            vec![location],
+        );
     };
     if sub != evt.sub {
         return out.fail(
-            format!("{a}: viewer {p} got {seq} on an old connection"),
-            vec![opened, place],
+            format!("{a}: viewer {p} received {seq} on an old connection"),
+            vec![opened, location],
         );
     }
-    let auction = book.auctions.get(a.as_str());
+    let auction = index.auctions.get(a.as_str());
     if evt.ty == "snap" {
-        // A first join may start anywhere; a resume may be told to jump only beyond the window.
+        // A first join may start at any version. A resume may skip ahead only by more than the window.
         let jump = seq.abs_diff(viewer.seen);
         if from > 0 && jump > 0 && jump <= window {
             out.fail(
-                format!("{a}: viewer {p} is told to jump to {seq} from {}", viewer.seen),
-                vec![opened, place],
+                format!(
+                    "{a}: viewer {p} received a snapshot of {seq} within the resume window of {}",
+                    viewer.seen
+                ),
+                vec![opened, location],
             );
         }
         if (started || from > 0) && *seq < viewer.seen {
@@ -119,33 +140,38 @@ fn take(book: &Book<'_>, viewer: &mut Viewer, evt: &Evt, place: Place, window: u
     } else if *seq != viewer.seen + 1 {
         let what = if *seq <= viewer.seen { "again" } else { "too early" };
         out.fail(
-            format!("{a}: viewer {p} gets {seq} {what}, after {}", viewer.seen),
+            format!("{a}: viewer {p} received {seq} {what}, after {}", viewer.seen),
             lines(viewer.line),
         );
     }
-    (viewer.open, viewer.seen, viewer.line) = (Some((sub, from, true, opened)), *seq, Some(place));
-    same(auction, evt, place, out);
+    (viewer.open, viewer.seen, viewer.line) = (Some((sub, from, true, opened)), *seq, Some(location));
+    check_matches_log(auction, evt, location, out);
 }
 
-/// The event is the log's.
-fn same(auction: Option<&crate::index::Auction<'_>>, evt: &Evt, place: Place, out: &mut Outcome) {
+/// Checks that a received event matches the log.
+fn check_matches_log(
+    auction: Option<&crate::index::Auction<'_>>,
+    evt: &ViewerEvent,
+    location: Location,
+    out: &mut CheckResult,
+) {
     let Some(auction) = auction.filter(|_| evt.seq > 0) else {
         return;
     };
     match auction.version(evt.seq) {
         None => out.fail(
-            format!("{}: a viewer got {}, which no log has", evt.a, evt.seq),
-            vec![place],
+            format!("{}: a viewer received version {}, which is in no log", evt.a, evt.seq),
+            vec![location],
         ),
         Some((log, at)) => {
-            let other = evt.h != log.h
+            let differs = evt.h != log.h
                 || evt.ct.is_some_and(|ct| ct != log.ct)
                 || evt.dl.is_some_and(|dl| dl != log.dl)
                 || (evt.ty != "snap" && evt.ty != log.ty);
-            if other {
+            if differs {
                 out.fail(
-                    format!("{}: a viewer got another {} than the log has", evt.a, evt.seq),
-                    vec![*at, place],
+                    format!("{}: version {} at a viewer differs from the log", evt.a, evt.seq),
+                    vec![*at, location],
                 );
             }
         }
@@ -160,28 +186,28 @@ mod tests {
         history::{History, Meta, Record},
     };
 
-    /// A viewer who has seen version 700 comes back and is given a snapshot of this one.
+    /// A viewer at version 700 reconnects and receives a snapshot of version `seq`.
     fn check(seq: u64, expected: Status) {
         let sub = |sub, ev: &str, from| {
-            Record::Sub(Sub {
+            Record::Subscription(Subscription {
                 t: sub as Nanos * 10,
                 p: 1,
                 sub,
                 a: "x".into(),
                 ev: ev.into(),
                 from,
-                ..Sub::default()
+                ..Subscription::default()
             })
         };
         let snap = |sub, seq| {
-            Record::Evt(Evt {
+            Record::ViewerEvent(ViewerEvent {
                 t: sub as Nanos * 10 + 1,
                 p: 1,
                 sub,
                 a: "x".into(),
                 seq,
                 ty: "snap".into(),
-                ..Evt::default()
+                ..ViewerEvent::default()
             })
         };
         let meta = Meta {
@@ -190,12 +216,12 @@ mod tests {
         };
         let came = [sub(1, "open", 0), snap(1, 700), sub(2, "open", 700), snap(2, seq)];
         let records: Vec<Record> = [Record::Meta(meta)].into_iter().chain(came).collect();
-        let status = super::check(&Book::of(&History::of(&records))).status();
+        let status = super::check(&HistoryIndex::of(&History::of(&records))).status();
         assert_eq!(status, expected, "from 700 to {seq}");
     }
 
     #[test]
-    fn a_snapshot_jumps_far_ahead_and_never_back() {
+    fn a_resume_snapshot_must_be_beyond_the_window() {
         check(1_000, Status::Pass);
         check(900, Status::Fail);
         check(5, Status::Fail);

@@ -1,81 +1,90 @@
-//! C11, chat: within a chat epoch all viewers see one order without a gap, and each sender's lines in the order said.
+//! C11: within a chat epoch, all viewers see one gapless order of messages, which is FIFO per sender.
 //!
-//! Source: `docs/history-format.md`: `cseq` is a line's place within `chat_epoch`; `docs/api/websocket.md`: a joiner
-//! gets the newest lines, then *each* new one. So within a connection and an epoch places follow each other without a
-//! gap, from the first one seen. A new leader starts a new epoch; lines may be lost with the old one (chat is not
-//! money), so where an epoch ends and where the next begins isn't asked. Nor is what a snapshot in mid-way jumped over:
-//! it says that the viewer had fallen behind.
+//! `cseq` numbers the messages of a `chat_epoch`. A joining viewer receives the latest messages and then every new one,
+//! so `cseq` is consecutive within a connection and epoch. A new leader starts a new epoch. Chat is not durable, so
+//! messages may be lost between epochs. A gap after a snapshot is also allowed: it means that the viewer had fallen
+//! behind.
 
-use super::Outcome;
+use super::CheckResult;
 use crate::{
-    history::{Evt, Nanos, Place},
-    index::Book,
+    history::{Location, Nanos, ViewerEvent},
+    index::HistoryIndex,
 };
 use std::collections::{BTreeMap, HashMap};
 
-/// A line's place: (auction, epoch, cseq).
-type Line<'h> = (&'h str, u64, u64);
+/// Position of a message: (auction, epoch, cseq).
+type Position<'h> = (&'h str, u64, u64);
 
-pub(super) fn check(book: &Book<'_>) -> Outcome {
-    let mut out = Outcome::new("C11", "chat keeps its order");
-    let mut lines: BTreeMap<Line<'_>, (&Evt, Place)> = BTreeMap::new();
-    let mut newest: HashMap<(u64, u64, &str), (Line<'_>, bool, Place)> = HashMap::new();
-    for (evt, place) in &book.evts {
+pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
+    let mut out = CheckResult::new("C11", "chat keeps its order");
+    let mut messages: BTreeMap<Position<'_>, (&ViewerEvent, Location)> = BTreeMap::new();
+    let mut newest: HashMap<(u64, u64, &str), (Position<'_>, bool, Location)> = HashMap::new();
+    for (evt, location) in &index.events {
         if evt.ty == "snap" {
-            // From here on it starts over, but never goes back.
-            if let Some((_, gap, _)) = newest.get_mut(&(evt.p, evt.sub, evt.a.as_str())) {
-                *gap = true;
+            // After a snapshot the sequence may skip ahead, but never go back.
+            if let Some((_, gap_allowed, _)) = newest.get_mut(&(evt.p, evt.sub, evt.a.as_str())) {
+                *gap_allowed = true;
             }
         }
         if evt.ty != "chat" {
             continue;
         }
         out.judged += 1;
-        let line: Line<'_> = (&evt.a, evt.chat_epoch.unwrap_or(0), evt.cseq.unwrap_or(0));
-        let (first, at) = *lines.entry(line).or_insert((*evt, *place));
+        let position: Position<'_> = (&evt.a, evt.chat_epoch.unwrap_or(0), evt.cseq.unwrap_or(0));
+        let (first, at) = *messages.entry(position).or_insert((*evt, *location));
         if (&first.idem, &first.bidder) != (&evt.idem, &evt.bidder) {
             out.fail(
-                format!("{}: two viewers see different lines at {}.{}", evt.a, line.1, line.2),
-                vec![at, *place],
+                format!(
+                    "{}: two viewers received different messages at {}.{}",
+                    evt.a, position.1, position.2
+                ),
+                vec![at, *location],
             );
         }
-        // Within one connection the order only rises; another epoch starts afresh.
-        if let Some((before, gap, at)) = newest.insert((evt.p, evt.sub, &evt.a), (line, false, *place))
-            && before.1 == line.1
-            && (line.2 <= before.2 || (line.2 > before.2 + 1 && !gap))
+        // Within one connection and epoch, `cseq` increases.
+        if let Some((before, gap_allowed, at)) = newest.insert((evt.p, evt.sub, &evt.a), (position, false, *location))
+            && before.1 == position.1
+            && (position.2 <= before.2 || (position.2 > before.2 + 1 && !gap_allowed))
         {
             out.fail(
-                format!("{}: viewer {} sees line {} after {}", evt.a, evt.p, line.2, before.2),
-                vec![at, *place],
+                format!(
+                    "{}: viewer {} received message {} after {}",
+                    evt.a, evt.p, position.2, before.2
+                ),
+                vec![at, *location],
             );
         }
     }
-    fifo(book, &lines, &mut out);
+    check_fifo(index, &messages, &mut out);
     out
 }
 
-/// Per sender and epoch: the order of places is the order of saying, for lines that were not said at the same time.
-fn fifo(book: &Book<'_>, lines: &BTreeMap<Line<'_>, (&Evt, Place)>, out: &mut Outcome) {
-    let mut said: HashMap<(&str, &str), (Nanos, Nanos, Place)> = HashMap::new();
-    for op in book.ops.iter().filter(|op| op.inv.f == "chat") {
+/// Checks per sender and epoch that messages which were not sent concurrently appear in sending order.
+fn check_fifo(
+    index: &HistoryIndex<'_>,
+    messages: &BTreeMap<Position<'_>, (&ViewerEvent, Location)>,
+    out: &mut CheckResult,
+) {
+    let mut sent: HashMap<(&str, &str), (Nanos, Nanos, Location)> = HashMap::new();
+    for op in index.ops.iter().filter(|op| op.inv.f == "chat") {
         let Some(idem) = op.inv.idem.as_deref() else { continue };
         let done = op.ret.map_or(Nanos::MAX, |(ret, _)| ret.t);
-        said.entry((&op.inv.a, idem)).or_insert((op.inv.t, done, op.inv_at));
+        sent.entry((&op.inv.a, idem)).or_insert((op.inv.t, done, op.inv_at));
     }
-    let mut newest: HashMap<(&str, u64, &str), (Nanos, Place)> = HashMap::new();
-    for ((a, epoch, _), (evt, place)) in lines {
+    let mut newest: HashMap<(&str, u64, &str), (Nanos, Location)> = HashMap::new();
+    for ((a, epoch, _), (evt, location)) in messages {
         let (Some(idem), Some(from)) = (evt.idem.as_deref(), evt.bidder.as_deref()) else {
             continue;
         };
-        let Some((called, done, _)) = said.get(&(*a, idem)) else {
+        let Some((called, done, _)) = sent.get(&(*a, idem)) else {
             continue;
         };
-        if let Some((before, at)) = newest.insert((*a, *epoch, from), (*called, *place))
+        if let Some((before, at)) = newest.insert((*a, *epoch, from), (*called, *location))
             && *done < before
         {
             out.fail(
-                format!("{a}: {from} said {idem} before the line above it"),
-                vec![at, *place],
+                format!("{a}: {from} sent {idem} before the message that precedes it"),
+                vec![at, *location],
             );
         }
     }
@@ -89,41 +98,49 @@ mod tests {
         history::{History, Record},
     };
 
-    /// What one connection sees: lines as (epoch, place), and snapshots.
+    /// Checks what one connection received: `Some((epoch, cseq))` is a message and `None` is a snapshot.
     fn failed(seen: &[Option<(u64, u64)>]) -> bool {
         let evt = |(t, seen): (usize, &Option<(u64, u64)>)| {
             let ty = if seen.is_some() { "chat" } else { "snap" };
             let (chat_epoch, cseq) = (seen.map(|s| s.0), seen.map(|s| s.1));
             let (t, a, ty) = (t as Nanos, "x".into(), ty.into());
-            Record::Evt(Evt {
+            Record::ViewerEvent(ViewerEvent {
                 t,
                 a,
                 ty,
                 chat_epoch,
                 cseq,
-                ..Evt::default()
+                ..ViewerEvent::default()
             })
         };
         let records: Vec<_> = seen.iter().enumerate().map(evt).collect();
-        check(&Book::of(&History::of(&records))).status() == Status::Fail
+        check(&HistoryIndex::of(&History::of(&records))).status() == Status::Fail
     }
 
     #[test]
-    fn lines_follow_each_other_unless_something_says_that_they_do_not() {
+    fn messages_are_consecutive_except_after_a_snapshot_or_new_epoch() {
         for (what, seen, fails) in [
-            ("from wherever it joined", &[Some((1, 7)), Some((1, 8))][..], false),
+            ("any starting point", &[Some((1, 7)), Some((1, 8))][..], false),
             ("a gap", &[Some((1, 7)), Some((1, 9))], true),
-            ("again", &[Some((1, 7)), Some((1, 7))], true),
-            ("back", &[Some((1, 7)), Some((1, 6))], true),
-            ("another leader orders it now", &[Some((1, 7)), Some((2, 1))], false),
-            ("a gap after that", &[Some((1, 7)), Some((2, 1)), Some((2, 3))], true),
-            ("a declared jump", &[Some((1, 7)), None, Some((1, 20))], false),
+            ("a duplicate", &[Some((1, 7)), Some((1, 7))], true),
+            ("out of order", &[Some((1, 7)), Some((1, 6))], true),
+            ("a new epoch", &[Some((1, 7)), Some((2, 1))], false),
             (
-                "which excuses one gap",
+                "a gap in the new epoch",
+                &[Some((1, 7)), Some((2, 1)), Some((2, 3))],
+                true,
+            ),
+            ("a gap after a snapshot", &[Some((1, 7)), None, Some((1, 20))], false),
+            (
+                "a second gap after a snapshot",
                 &[Some((1, 7)), None, Some((1, 20)), Some((1, 22))],
                 true,
             ),
-            ("and no step back", &[Some((1, 7)), None, Some((1, 6))], true),
+            (
+                "out of order after a snapshot",
+                &[Some((1, 7)), None, Some((1, 6))],
+                true,
+            ),
         ] {
             assert_eq!(failed(seen), fails, "{what}");
         }

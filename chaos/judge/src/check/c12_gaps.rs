@@ -1,108 +1,108 @@
-//! C12, availability: the longest time without a definite answer while someone waited, and (in `video`) the longest that
-//! a viewer's picture stood still.
+//! C12: availability (G9, G10). Finds the longest time without a definite response while a client was waiting, and (in
+//! `video`) the longest video freeze.
 //!
-//! Source: G9, G10 (`docs/guarantees.md`). A figure always; a promise where the run's meta names a limit
-//! (`rto_max_ms`, `frozen_max_ms`), because what is allowed depends on the faults of the plan.
+//! Both are always measured. They fail the run only if its metadata sets a limit (`rto_max_ms`, `frozen_max_ms`),
+//! because the acceptable value depends on the plan's faults.
 
 mod video;
 
-use super::Outcome;
+use super::CheckResult;
 use crate::{
-    history::{Nanos, Place},
-    index::Book,
+    history::{Location, Nanos},
+    index::HistoryIndex,
 };
 use std::collections::HashMap;
 
-pub(super) fn check(book: &Book<'_>) -> Outcome {
-    let mut out = Outcome::new("C12", "nobody waits too long");
-    let meta = book.meta();
-    let (silent, at) = silence(book, &mut out);
-    out.figure("leaderless_ms_max", super::ms(silent));
-    if let Some(limit) = meta.rto_max_ms.filter(|limit| super::ms(silent) > *limit as f64) {
+pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
+    let mut out = CheckResult::new("C12", "nobody waits too long");
+    let meta = index.meta();
+    let (longest, at) = longest_gap(index, &mut out);
+    out.figure("leaderless_ms_max", super::ms(longest));
+    if let Some(limit) = meta.rto_max_ms.filter(|limit| super::ms(longest) > *limit as f64) {
         out.fail(
             format!(
-                "no definite answer for {:.0} ms, {limit} are allowed",
-                super::ms(silent)
+                "no definite response for {:.0} ms; the limit is {limit} ms",
+                super::ms(longest)
             ),
             at,
         );
     }
-    video::check(book, &mut out);
+    video::check(index, &mut out);
     out
 }
 
-/// Whoever gave up and asks again within this still waits.
-const AGAIN: Nanos = 1_000_000_000;
-/// Where so many have asked in vain, it isn't one caller's bad luck.
-const MANY: u32 = 3;
+/// A client that times out and retries within this interval counts as waiting throughout.
+const RETRY_WINDOW: Nanos = 1_000_000_000;
+/// This many unanswered operations indicate an outage rather than one lost request.
+const MIN_UNANSWERED: u32 = 3;
 
-/// A time in which operations were open and none was answered.
-struct Wait {
+/// An interval in which operations were in flight and none got a definite response.
+struct Gap {
     since: Nanos,
-    at: Place,
-    /// Operations in it.
-    asked: u32,
-    /// When the newest of them was given up.
-    upto: (Nanos, Place),
+    at: Location,
+    /// Operations invoked during the interval.
+    invoked: u32,
+    /// When the latest of them timed out.
+    last_timeout: (Nanos, Location),
 }
 
-/// The longest span, over all auctions, in which an operation was open all the time and none was answered. Bids are looked at by themselves,
-/// too: a price that can be read is no comfort to whoever can't bid.
-fn silence(book: &Book<'_>, out: &mut Outcome) -> (Nanos, Vec<Place>) {
-    let mut points: HashMap<(&str, bool), Vec<(Nanos, bool, bool, Place)>> = HashMap::new();
-    for (op, only_bids) in book.ops.iter().flat_map(|op| [(op, false), (op, true)]) {
+/// The longest such interval over all auctions. Bids are also examined on their own, so that successful reads cannot
+/// hide an outage of writes.
+fn longest_gap(index: &HistoryIndex<'_>, out: &mut CheckResult) -> (Nanos, Vec<Location>) {
+    let mut points: HashMap<(&str, bool), Vec<(Nanos, bool, bool, Location)>> = HashMap::new();
+    for (op, only_bids) in index.ops.iter().flat_map(|op| [(op, false), (op, true)]) {
         if only_bids && op.inv.f != "bid" {
             continue;
         }
         let list = points.entry((&op.inv.a, only_bids)).or_default();
         list.push((op.inv.t, true, false, op.inv_at));
-        if let Some((ret, place)) = op.ret {
-            list.push((ret.t, false, ret.st != "unk", place));
+        if let Some((ret, location)) = op.ret {
+            list.push((ret.t, false, ret.st != "unk", location));
         }
     }
     let mut worst = (0, Vec::new());
-    let mut waited = |wait: &Wait, (t, place): (Nanos, Place)| {
-        if t - wait.since > worst.0 {
-            worst = (t - wait.since, vec![wait.at, place]);
+    let mut record_gap = |gap: &Gap, (t, location): (Nanos, Location)| {
+        if t - gap.since > worst.0 {
+            worst = (t - gap.since, vec![gap.at, location]);
         }
     };
     for ((_, only_bids), points) in &mut points {
         out.judged += points.len() as u64;
-        points.sort_unstable_by_key(|(t, call, ..)| (*t, *call));
-        let mut open = 0u32;
-        let mut wait: Option<Wait> = None;
-        for (t, call, definite, place) in points.iter().copied() {
-            let begin = |asked| Wait {
+        points.sort_unstable_by_key(|(t, is_invocation, ..)| (*t, *is_invocation));
+        let mut in_flight = 0u32;
+        let mut gap: Option<Gap> = None;
+        for (t, is_invocation, definite, location) in points.iter().copied() {
+            let begin = |invoked| Gap {
                 since: t,
-                at: place,
-                asked,
-                upto: (t, place),
+                at: location,
+                invoked,
+                last_timeout: (t, location),
             };
-            if call {
-                // All had given up long before: whoever comes now begins anew.
-                if let Some(over) = wait.take_if(|wait| open == 0 && t - wait.upto.0 > AGAIN)
-                    && over.asked >= MANY
+            if is_invocation {
+                // All earlier operations timed out long ago, so this invocation starts a new interval.
+                if let Some(ended) = gap.take_if(|gap| in_flight == 0 && t - gap.last_timeout.0 > RETRY_WINDOW)
+                    && ended.invoked >= MIN_UNANSWERED
                 {
-                    waited(&over, over.upto);
+                    record_gap(&ended, ended.last_timeout);
                 }
-                open += 1;
-                wait.get_or_insert_with(|| begin(0)).asked += 1;
+                in_flight += 1;
+                gap.get_or_insert_with(|| begin(0)).invoked += 1;
                 continue;
             }
-            open = open.saturating_sub(1);
-            match &mut wait {
-                Some(wait) if !definite => wait.upto = (t, place),
-                Some(over) => {
-                    if over.asked >= MANY || !*only_bids {
-                        waited(over, (t, place));
+            in_flight = in_flight.saturating_sub(1);
+            match &mut gap {
+                Some(gap) if !definite => gap.last_timeout = (t, location),
+                Some(ended) => {
+                    if ended.invoked >= MIN_UNANSWERED || !*only_bids {
+                        record_gap(ended, (t, location));
                     }
-                    wait = (open > 0).then(|| begin(open));
+                    gap = (in_flight > 0).then(|| begin(in_flight));
                 }
                 None => {}
             }
         }
-        if let Some(never) = wait.filter(|wait| wait.asked >= MANY) {
-            waited(&never, never.upto);
+        if let Some(unfinished) = gap.filter(|gap| gap.invoked >= MIN_UNANSWERED) {
+            record_gap(&unfinished, unfinished.last_timeout);
         }
     }
     worst

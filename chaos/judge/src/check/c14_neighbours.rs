@@ -1,38 +1,37 @@
-//! C14, neighbours: while one auction is stormed, bids on the others in its shard are answered as ever.
+//! C14: isolation from noisy neighbours (G7). While one auction is hot, bids on other auctions of its shard stay fast.
 //!
-//! Source: G7. A figure always, of every bid beside a storm; a promise where the run's meta names a limit (`neighbour_max_ms`).
+//! The latency is always measured. It fails the run only if the metadata sets `neighbour_max_ms`.
 //!
 //! ```text
-//!   calls of a shard in the second before a bid:   a a a a a b a a a c a a a a a …
-//!                                                  `- stormed: STORM of them or more
-//!   that bid is on b or c, which have a FAINTER-th of those at most: it is a neighbour's, and its wait is judged
+//!   a shard's bids in the second before a bid:   a a a a a b a a a c a a a a a …
+//!                                                `- hot: at least HOT_MIN_BIDS
+//!   the bid is checked if it is on b or c, which have at most 1 / HOT_RATIO as many
 //! ```
 //!
-//! A storm is told by what people call, not by what the cluster makes of it: a crowd that is turned away is one as well. What a
-//! fault or a hold came near to is not judged, for then everybody waits; nor is what ended unknown, which C12 is for.
+//! Hotness is measured by offered load, so rejected bids count too. Bids near a fault or clock stall are skipped,
+//! because every bid is slow then. So are unknown outcomes, which C12 covers.
 
-use super::{Outcome, c08_close::disturbed};
-use crate::{history::Nanos, index::Book};
+use super::{CheckResult, c08_close::disturbed};
+use crate::{history::Nanos, index::HistoryIndex};
 use std::collections::{HashMap, VecDeque};
 
-/// A storm is so many bids on one auction …
-const STORM: usize = 30;
-/// … within so long.
-const WITHIN: Nanos = 1_000_000_000;
-/// A neighbour has so many times fewer.
-const FAINTER: usize = 4;
+/// An auction is hot if it gets this many bids within `WINDOW`.
+const HOT_MIN_BIDS: usize = 30;
+const WINDOW: Nanos = 1_000_000_000;
+/// A hot auction has at least this many times the bids of its neighbour.
+const HOT_RATIO: usize = 4;
 
-/// What a shard's people called lately.
+/// A sliding window of the bids invoked on one shard.
 #[derive(Default)]
-struct Lately<'h> {
+struct RecentBids<'h> {
     calls: VecDeque<(Nanos, &'h str)>,
     counts: HashMap<&'h str, usize>,
 }
 
-impl<'h> Lately<'h> {
-    fn call(&mut self, t: Nanos, a: &'h str) {
-        while let Some((_, gone)) = self.calls.pop_front_if(|call| call.0 <= t - WITHIN) {
-            if let Some(count) = self.counts.get_mut(gone) {
+impl<'h> RecentBids<'h> {
+    fn record(&mut self, t: Nanos, a: &'h str) {
+        while let Some((_, expired)) = self.calls.pop_front_if(|bid| bid.0 <= t - WINDOW) {
+            if let Some(count) = self.counts.get_mut(expired) {
                 *count -= 1;
             }
         }
@@ -40,32 +39,32 @@ impl<'h> Lately<'h> {
         *self.counts.entry(a).or_default() += 1;
     }
 
-    /// The auction beside which a bid on `a` is a neighbour's.
-    fn storm_beside(&self, a: &str) -> Option<&'h str> {
+    /// The hot auction next to `a`, if there is one.
+    fn hot_neighbour(&self, a: &str) -> Option<&'h str> {
         let own = self.counts.get(a).copied().unwrap_or_default();
-        let storm = |count: usize| count >= STORM.max(own * FAINTER);
+        let is_hot = |count: usize| count >= HOT_MIN_BIDS.max(own * HOT_RATIO);
         let hottest = self.counts.iter().max_by_key(|(name, count)| (**count, **name));
-        hottest.filter(|(_, count)| storm(**count)).map(|(name, _)| *name)
+        hottest.filter(|(_, count)| is_hot(**count)).map(|(name, _)| *name)
     }
 }
 
-pub(super) fn check(book: &Book<'_>) -> Outcome {
-    let mut out = Outcome::new("C14", "a storm is its own auction's");
-    let limit = book.meta().neighbour_max_ms;
-    let mut bids: Vec<_> = book.ops.iter().filter(|op| op.inv.f == "bid").collect();
+pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
+    let mut out = CheckResult::new("C14", "a storm is its own auction's");
+    let limit = index.meta().neighbour_max_ms;
+    let mut bids: Vec<_> = index.ops.iter().filter(|op| op.inv.f == "bid").collect();
     bids.sort_by_key(|op| op.inv.t);
-    let mut shards: HashMap<u32, Lately<'_>> = HashMap::new();
+    let mut shards: HashMap<u32, RecentBids<'_>> = HashMap::new();
     let mut worst: f64 = 0.0;
     for op in bids {
-        let Some(auction) = book.auctions.get(op.inv.a.as_str()) else {
+        let Some(auction) = index.auctions.get(op.inv.a.as_str()) else {
             continue;
         };
-        let lately = shards.entry(auction.shard).or_default();
-        lately.call(op.inv.t, &op.inv.a);
-        let (Some(hot), Some((ret, _))) = (lately.storm_beside(&op.inv.a), op.ret) else {
+        let recent = shards.entry(auction.shard).or_default();
+        recent.record(op.inv.t, &op.inv.a);
+        let (Some(hot), Some((ret, _))) = (recent.hot_neighbour(&op.inv.a), op.ret) else {
             continue;
         };
-        if ret.st == "unk" || disturbed(book, op.inv.t - WITHIN, ret.t, auction.shard) {
+        if ret.st == "unk" || disturbed(index, op.inv.t - WINDOW, ret.t, auction.shard) {
             continue;
         }
         out.judged += 1;
@@ -74,7 +73,7 @@ pub(super) fn check(book: &Book<'_>) -> Outcome {
         if let Some(limit) = limit.filter(|limit| waited > *limit as f64) {
             let (a, lines) = (&op.inv.a, op.lines());
             out.fail(
-                format!("{a}: a bid waited {waited:.0} ms beside the storm on {hot}, {limit} are allowed"),
+                format!("{a}: a bid took {waited:.0} ms next to hot auction {hot}; the limit is {limit} ms"),
                 lines,
             );
         }
@@ -88,28 +87,28 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Whether the last bid, on `b`, is a neighbour's after these calls: (auction, how many, ms before).
-    fn beside(calls: &[(&'static str, usize, i64)]) -> bool {
-        let mut lately = Lately::default();
+    /// Whether a bid on `b` has a hot neighbour after these bids: (auction, count, milliseconds earlier).
+    fn has_hot_neighbour(calls: &[(&'static str, usize, i64)]) -> bool {
+        let mut recent = RecentBids::default();
         for (a, count, before) in calls {
-            (0..*count).for_each(|_| lately.call(-before * 1_000_000, a));
+            (0..*count).for_each(|_| recent.record(-before * 1_000_000, a));
         }
-        lately.call(0, "b");
-        lately.storm_beside("b").is_some()
+        recent.record(0, "b");
+        recent.hot_neighbour("b").is_some()
     }
 
     #[test]
-    fn a_neighbour_is_fainter_than_a_storm() {
-        for (what, calls, is) in [
-            ("a storm", &[("a", 30, 500)][..], true),
-            ("less than a storm", &[("a", 29, 500)], false),
-            ("a storm that is over", &[("a", 30, 1_000), ("a", 1, 10)], false),
-            ("two that are as hot", &[("a", 40, 500), ("b", 10, 400)], false),
-            ("one a good deal hotter", &[("a", 40, 500), ("b", 9, 400)], true),
-            ("its own", &[("b", 100, 500)], false),
-            ("nobody", &[], false),
+    fn a_hot_auction_needs_both_the_threshold_and_the_ratio() {
+        for (what, calls, expected) in [
+            ("a hot auction", &[("a", 30, 500)][..], true),
+            ("below the threshold", &[("a", 29, 500)], false),
+            ("no longer hot", &[("a", 30, 1_000), ("a", 1, 10)], false),
+            ("below the ratio", &[("a", 40, 500), ("b", 10, 400)], false),
+            ("at the ratio", &[("a", 40, 500), ("b", 9, 400)], true),
+            ("itself hot", &[("b", 100, 500)], false),
+            ("no bids", &[], false),
         ] {
-            assert_eq!(beside(calls), is, "{what}");
+            assert_eq!(has_hot_neighbour(calls), expected, "{what}");
         }
     }
 }

@@ -1,191 +1,203 @@
-//! What a stamp says of its shard's clock: what C8 and C9 take for the clock's readings, and whether the server may say so.
+//! Derives shard clock readings from bid timestamps for C8 and C9, and validates the `behind` records used to do so.
 //!
-//! A command's stamp is what the clock read when it arrived, but for one kind. In the grace of an office the clock stands
-//! at `base`, and an auction whose lane was behind when the office before fell is below that: its bids are stamped from
-//! its own watermark on, so that those that were in time lose nothing. Taken for readings such stamps look like a clock
-//! that was behind and then jumped. A history tells them by its `behind` lines:
+//! A timestamp is the clock's reading when the command arrived, with one exception. During the grace period of a leader
+//! epoch the clock stays at `base`. An auction that had a backlog when the previous epoch ended has a watermark below
+//! `base`. Its bids are timestamped from that watermark on, so that bids which arrived in time are not lost. Taken as
+//! readings, those timestamps would look like a clock that lagged and then jumped. `behind` records identify them:
 //!
 //! ```text
-//!   office before            | office taken, base 1000; a behind at 750, at version 7
-//!   a: ... v7 stamped 700    | a: v8 stamped 750, v9 stamped 760        | v10 stamped 1004
-//!      read: 700             |    read: 1000, 1000 (the grace)          |     read: 1004
+//!   previous epoch           | new epoch, base 1000; a has watermark 750 at version 7
+//!   a: ... v7 timestamp 700  | a: v8 timestamp 750, v9 timestamp 760    | v10 timestamp 1004
+//!      reading: 700          |    reading: 1000, 1000 (grace period)    |     reading: 1004
 //! ```
 //!
-//! So the reading is the larger of the stamp and of the newest `base` that the auction was behind, among the offices that
-//! were taken before its version: exact, not a margin. A version before that was stamped by an office before, and its
-//! stamp is a reading; an auction that no line names has readings only.
+//! The reading is therefore exactly the larger of the timestamp and the `base` of the auction's latest backlog before
+//! that version. Without such a backlog it is the timestamp.
 //!
-//! What excuses is judged itself. A `base` that is wrong moves readings, and C9 sees a clock that jumps. The rest is judged
-//! here: every replica tells the same of an office; a base is above what it excuses and doesn't fall from office to
-//! office; what an auction was stamped with before isn't above its watermark, nor what it is stamped with after, below;
-//! and somebody's command was on its way to the auction, for nothing else makes a lane fall behind.
+//! Because these records excuse anomalies, they are checked too. A wrong `base` shifts the readings, which C9 reports
+//! as a jump. The other conditions are checked here:
+//!
+//! - All replicas report the same values for an epoch.
+//! - A base is above the watermark, and never decreases from epoch to epoch.
+//! - Earlier timestamps of the auction are at most the watermark, and later ones at least the watermark.
+//! - A command for the auction was in flight, since nothing else causes a backlog.
 
-use super::Outcome;
+use super::CheckResult;
 use crate::{
-    history::{Behind, Nanos, Place},
-    index::{Auction, Book},
+    history::{Backlog, Location, Nanos},
+    index::{Auction, HistoryIndex},
 };
 use std::collections::{BTreeMap, HashMap};
 
-/// One acknowledged bid: what its shard's clock read, and when at the earliest and the latest.
-pub(super) struct Reading {
+/// The shard clock's reading for one acknowledged bid, taken between `inv` and `ret`.
+pub(super) struct ClockReading {
     pub(super) read: u64,
     pub(super) inv: Nanos,
     pub(super) ret: Nanos,
-    pub(super) lines: Vec<Place>,
+    pub(super) lines: Vec<Location>,
 }
 
-/// Which auctions were behind, in order of office.
-pub(super) struct Stamps<'b> {
-    behind: HashMap<&'b str, Vec<(&'b Behind, Place)>>,
+/// The backlog records of each auction, in epoch order.
+pub(super) struct Backlogs<'b> {
+    by_auction: HashMap<&'b str, Vec<(&'b Backlog, Location)>>,
 }
 
-impl<'b> Stamps<'b> {
-    pub(super) fn of(book: &Book<'b>) -> Stamps<'b> {
-        let mut behind: HashMap<&str, Vec<(&Behind, Place)>> = HashMap::new();
-        for (told, place) in &book.behinds {
-            behind.entry(&told.a).or_default().push((*told, *place));
+impl<'b> Backlogs<'b> {
+    pub(super) fn of(index: &HistoryIndex<'b>) -> Backlogs<'b> {
+        let mut by_auction: HashMap<&str, Vec<(&Backlog, Location)>> = HashMap::new();
+        for (record, location) in &index.backlogs {
+            by_auction.entry(&record.a).or_default().push((*record, *location));
         }
-        Stamps { behind }
+        Backlogs { by_auction }
     }
 
-    /// The newest office before version `seq` of an auction that found it behind.
-    fn behind(&self, a: &str, seq: u64) -> Option<(&'b Behind, Place)> {
-        let told = self.behind.get(a)?;
-        told.iter().rfind(|(behind, _)| behind.seq < seq).copied()
+    /// The auction's latest backlog before version `seq`.
+    fn latest_backlog(&self, a: &str, seq: u64) -> Option<(&'b Backlog, Location)> {
+        let records = self.by_auction.get(a)?;
+        records.iter().rfind(|(backlog, _)| backlog.seq < seq).copied()
     }
 
-    /// What the clock read when the command of a version was stamped, and the line that says so if it isn't the stamp.
-    pub(super) fn read(&self, a: &str, seq: u64, ct: u64) -> (u64, Option<Place>) {
-        match self.behind(a, seq).filter(|(behind, _)| behind.base > ct) {
-            Some((behind, place)) => (behind.base, Some(place)),
+    /// The clock reading for a version with timestamp `ct`, and the backlog's history line if the two differ.
+    pub(super) fn read(&self, a: &str, seq: u64, ct: u64) -> (u64, Option<Location>) {
+        match self.latest_backlog(a, seq).filter(|(backlog, _)| backlog.base > ct) {
+            Some((backlog, location)) => (backlog.base, Some(location)),
             None => (ct, None),
         }
     }
 
-    /// The first good answer of each accepted bid, per shard, in order of the clock. Calls count from the first attempt: a
-    /// repeat's answer carries the first verdict's stamp.
-    pub(super) fn readings(&self, book: &Book) -> BTreeMap<u32, Vec<Reading>> {
-        let mut shards: BTreeMap<u32, Vec<Reading>> = BTreeMap::new();
-        for ((a, ..), attempts) in &book.bids {
-            let Some(auction) = book.auctions.get(a) else { continue };
-            let attempts: Vec<_> = attempts.iter().map(|i| &book.ops[*i]).collect();
-            let answered = attempts
+    /// A reading for each accepted bid, per shard, in clock order. Its interval runs from the first attempt to the
+    /// first acknowledgement, because a duplicate returns the original timestamp.
+    pub(super) fn readings(&self, index: &HistoryIndex) -> BTreeMap<u32, Vec<ClockReading>> {
+        let mut shards: BTreeMap<u32, Vec<ClockReading>> = BTreeMap::new();
+        for ((a, ..), attempts) in &index.bids {
+            let Some(auction) = index.auctions.get(a) else { continue };
+            let attempts: Vec<_> = attempts.iter().map(|i| &index.ops[*i]).collect();
+            let first_ack = attempts
                 .iter()
                 .filter_map(|op| Some((op.ok()?, op)))
                 .min_by_key(|(ret, _)| ret.t);
-            let (Some((ret, op)), Some(inv)) = (answered, attempts.iter().map(|op| op.inv.t).min()) else {
+            let (Some((ret, op)), Some(inv)) = (first_ack, attempts.iter().map(|op| op.inv.t).min()) else {
                 continue;
             };
             let Some(ct) = ret.ct else { continue };
-            // Without a version there is no telling: then the stamp is taken for a reading.
+            // Without a version no backlog matches, and the timestamp is the reading.
             let (read, line) = self.read(a, ret.seq.unwrap_or(0), ct);
-            shards.entry(auction.shard).or_default().push(Reading {
+            shards.entry(auction.shard).or_default().push(ClockReading {
                 read,
                 inv,
                 ret: ret.t,
                 lines: op.lines().into_iter().chain(line).collect(),
             });
         }
-        let sort = |readings: &mut Vec<Reading>| readings.sort_by_key(|r| (r.read, r.ret));
+        let sort = |readings: &mut Vec<ClockReading>| readings.sort_by_key(|r| (r.read, r.ret));
         shards.values_mut().for_each(sort);
         shards
     }
 }
 
-/// Judges what the history says of lanes that were behind.
-pub(super) fn judge(book: &Book, out: &mut Outcome) {
-    let mut first: BTreeMap<(u32, u64, u32, &str), (&Behind, Place)> = BTreeMap::new();
-    let mut bases: BTreeMap<u32, (&Behind, Place)> = BTreeMap::new();
-    for (behind, place) in &book.behinds {
-        let office = format!("shard {}, office {}.{}", behind.shard, behind.term, behind.turn);
-        let key = (behind.shard, behind.term, behind.turn, behind.a.as_str());
-        let (other, at) = *first.entry(key).or_insert((behind, *place));
-        if (other.base, other.ct, other.seq) != (behind.base, behind.ct, behind.seq) {
+/// Validates the history's backlog records.
+pub(super) fn check_backlogs(index: &HistoryIndex, out: &mut CheckResult) {
+    let mut first: BTreeMap<(u32, u64, u32, &str), (&Backlog, Location)> = BTreeMap::new();
+    let mut bases: BTreeMap<u32, (&Backlog, Location)> = BTreeMap::new();
+    for (backlog, location) in &index.backlogs {
+        let epoch = format!(
+            "shard {}, leader epoch {}.{}",
+            backlog.shard, backlog.term, backlog.turn
+        );
+        let key = (backlog.shard, backlog.term, backlog.turn, backlog.a.as_str());
+        let (other, at) = *first.entry(key).or_insert((backlog, *location));
+        if (other.base, other.ct, other.seq) != (backlog.base, backlog.ct, backlog.seq) {
             out.fail(
-                format!("{office}: replicas tell differently how {} was behind", behind.a),
-                vec![at, *place],
+                format!("{epoch}: replicas disagree on the backlog of {}", backlog.a),
+                vec![at, *location],
             );
         }
-        if let Some((before, at)) = bases.insert(behind.shard, (behind, *place))
-            && before.base > behind.base
+        if let Some((before, at)) = bases.insert(backlog.shard, (backlog, *location))
+            && before.base > backlog.base
         {
             out.fail(
-                format!("{office}: begins at {}, the one before at {}", behind.base, before.base),
-                vec![at, *place],
+                format!(
+                    "{epoch}: base {} is below the previous base {}",
+                    backlog.base, before.base
+                ),
+                vec![at, *location],
             );
         }
     }
     out.figure("behind", first.len() as f64);
-    let stamps = Stamps::of(book);
-    let far = first.values().map(|(behind, _)| behind.base.saturating_sub(behind.ct));
-    out.figure("behind_ms_max", far.max().unwrap_or(0) as f64);
-    for (behind, place) in first.values() {
-        let Some(auction) = book.auctions.get(behind.a.as_str()) else {
+    let backlogs = Backlogs::of(index);
+    let lags = first
+        .values()
+        .map(|(backlog, _)| backlog.base.saturating_sub(backlog.ct));
+    out.figure("behind_ms_max", lags.max().unwrap_or(0) as f64);
+    for (backlog, location) in first.values() {
+        let Some(auction) = index.auctions.get(backlog.a.as_str()) else {
             continue;
         };
-        bounds(behind, *place, auction, out);
-        if !explained(book, &stamps, behind) {
-            let what = format!("{} was behind, though nobody had asked anything of it", behind.a);
-            out.fail(what, vec![*place]);
+        check_watermark(backlog, *location, auction, out);
+        if !had_queued_command(index, &backlogs, backlog) {
+            let what = format!("{} had a backlog, but no command was in flight", backlog.a);
+            out.fail(what, vec![*location]);
         }
     }
-    for auction in book.auctions.values() {
+    for auction in index.auctions.values() {
         for (log, at) in auction.versions.iter().filter(|(log, _)| log.ty == "bid") {
-            if let Some((behind, place)) = stamps.behind(&log.a, log.seq)
-                && log.ct < behind.ct
+            if let Some((backlog, location)) = backlogs.latest_backlog(&log.a, log.seq)
+                && log.ct < backlog.ct
             {
-                let what = format!("{}: stamped {}, promised was {} or more", log.a, log.ct, behind.ct);
-                out.fail(what, vec![place, *at]);
+                let what = format!("{}: timestamp {} is below the watermark {}", log.a, log.ct, backlog.ct);
+                out.fail(what, vec![location, *at]);
             }
         }
     }
 }
 
-/// A watermark lies below the base, and not below what was judged.
-fn bounds(behind: &Behind, place: Place, auction: &Auction, out: &mut Outcome) {
-    if behind.ct >= behind.base {
+/// Checks that the watermark is below the base, and not below the auction's previous timestamp.
+fn check_watermark(backlog: &Backlog, location: Location, auction: &Auction, out: &mut CheckResult) {
+    if backlog.ct >= backlog.base {
         let what = format!(
-            "{} is told behind at {}, at or above {}",
-            behind.a, behind.ct, behind.base
+            "{} has watermark {}, at or above the base {}",
+            backlog.a, backlog.ct, backlog.base
         );
-        out.fail(what, vec![place]);
+        out.fail(what, vec![location]);
     }
-    if let Some((log, at)) = auction.version(behind.seq)
-        && log.ct > behind.ct
+    if let Some((log, at)) = auction.version(backlog.seq)
+        && log.ct > backlog.ct
     {
         let what = format!(
-            "{} is told behind at {}, after a stamp of {}",
-            behind.a, behind.ct, log.ct
+            "{} has watermark {}, below its previous timestamp {}",
+            backlog.a, backlog.ct, log.ct
         );
-        out.fail(what, vec![*at, place]);
+        out.fail(what, vec![*at, location]);
     }
 }
 
-/// Whether somebody's command can have waited in the lane: called by then, and not judged by that version. An office that
-/// fell in its grace leaves behind what it found; and a stream's node speaks for itself, of which nothing is written.
-fn explained(book: &Book, stamps: &Stamps, behind: &Behind) -> bool {
-    let earlier = |(other, _): &(&Behind, Place)| {
-        (other.term, other.turn) < (behind.term, behind.turn) && other.base == behind.base
+/// Whether a command can have been queued: invoked by then, and not yet evaluated at that version.
+///
+/// Two cases need no such command. An epoch that ends during its grace period passes its backlog on. In runs with
+/// video, the origin sends commands of its own, which the history omits.
+fn had_queued_command(index: &HistoryIndex, backlogs: &Backlogs, backlog: &Backlog) -> bool {
+    let earlier = |(other, _): &(&Backlog, Location)| {
+        (other.term, other.turn) < (backlog.term, backlog.turn) && other.base == backlog.base
     };
-    let inherited = stamps
-        .behind
-        .get(behind.a.as_str())
-        .is_some_and(|told| told.iter().any(earlier));
-    if inherited || book.meta().video_viewers.is_some() {
+    let inherited = backlogs
+        .by_auction
+        .get(backlog.a.as_str())
+        .is_some_and(|records| records.iter().any(earlier));
+    if inherited || index.meta().video_viewers.is_some() {
         return true;
     }
-    book.ops.iter().any(|op| {
-        let ours = op.inv.a == behind.a && !matches!(op.inv.f.as_str(), "read" | "chat");
-        let judged = op.ret.filter(|(ret, _)| ret.st != "unk").and_then(|(ret, _)| {
+    index.ops.iter().any(|op| {
+        let is_command = op.inv.a == backlog.a && !matches!(op.inv.f.as_str(), "read" | "chat");
+        let evaluated = op.ret.filter(|(ret, _)| ret.st != "unk").and_then(|(ret, _)| {
             let seq = ret.seq?;
             Some(if ret.st == "ok" {
-                seq <= behind.seq
+                seq <= backlog.seq
             } else {
-                seq < behind.seq
+                seq < backlog.seq
             })
         });
-        ours && op.inv.t <= behind.t && judged != Some(true)
+        is_command && op.inv.t <= backlog.t && evaluated != Some(true)
     })
 }
 

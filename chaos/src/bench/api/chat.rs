@@ -1,11 +1,11 @@
-//! A room full of people who talk: how long a line takes from who says it to everybody.
+//! Chat fan-out latency: the time from sending a message until each viewer of a full room receives it.
 //!
-//! Each speaker says a line as often as one person may; viewers are plain sockets, spread over three edges, who look for the
-//! time that a line bears. Speakers and viewers share this process, and the machine with the nodes: so the CPU of both is told.
+//! Each sender stays just under the per-user rate limit, and puts the send time in the message. Viewers are plain
+//! WebSockets spread over three edges. Clients share the machine with the nodes, so the CPU use of both is reported.
 
 use crate::{
-    bench::{fresh, open},
-    harness::resource_usage::Usage,
+    bench::{open_auction, start_cluster},
+    harness::resource_usage::CpuSnapshot,
 };
 use anyhow::{Context as _, Result, ensure};
 use client::{Api, Notice, Role, Socket, SocketOptions};
@@ -20,98 +20,97 @@ use std::{
 use tokio::task::JoinSet;
 use tokio_tungstenite::tungstenite::Message;
 
-/// How many, how much.
+/// Options of `chaos bench chat`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct ChatOptions {
     /// Sockets that follow the auction, spread over three edges.
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..=20_000))]
     viewers: u64,
-    /// Lines that all speakers say together in a second.
+    /// Total chat messages per second.
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=5_000))]
     lines_per_s: u64,
-    /// Measured time.
+    /// Seconds to measure.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
 }
 
 const AUCTION: &str = "salon";
-/// The talk goes on for this long before it is measured.
-const WARM: Duration = Duration::from_secs(2);
-/// What was said last has this long to be heard.
-const LAST: Duration = Duration::from_secs(2);
-/// Sockets that are opened at a time.
-const SETUP: usize = 32;
-/// One person may say ten lines in ten seconds: a little less is never refused.
-const SPEAKER_EVERY: Duration = Duration::from_millis(1_100);
+const WARM_UP: Duration = Duration::from_secs(2);
+/// How long viewers wait for the last messages.
+const DRAIN_TIME: Duration = Duration::from_secs(2);
+/// Sockets opened concurrently.
+const SETUP_CONCURRENCY: usize = 32;
+/// Just under the limit of ten messages per user in ten seconds.
+const SEND_INTERVAL: Duration = Duration::from_millis(1_100);
 
-/// Whoever hears notes how old each line is, µs, if it was said in the measured time.
-struct Heard {
+/// Delivery latencies, in microseconds, of the messages sent within the `measured` interval after `start`.
+struct Latencies {
     start: Instant,
     micros: Mutex<Histogram<u64>>,
     measured: (Duration, Duration),
 }
 
-impl Heard {
-    /// A line's text is the time at which it was said, µs.
-    fn note(&self, frame: &str, own: &mut Histogram<u64>) {
+impl Latencies {
+    /// Records a frame's latency if it is a chat message. Its text is the send time in microseconds.
+    fn record(&self, frame: &str, local: &mut Histogram<u64>) {
         if !frame.starts_with("{\"t\":\"chat\"") {
             return;
         }
-        let said = frame
+        let sent = frame
             .split_once("\"text\":\"")
             .and_then(|(_, text)| text.split_once('"'));
-        let Some(said) = said.and_then(|(text, _)| text.parse().ok()).map(Duration::from_micros) else {
+        let Some(sent) = sent.and_then(|(text, _)| text.parse().ok()).map(Duration::from_micros) else {
             return;
         };
-        if (self.measured.0..self.measured.1).contains(&said) {
-            let age = self.start.elapsed().saturating_sub(said);
-            own.saturating_record((age.as_micros() as u64).max(1));
+        if (self.measured.0..self.measured.1).contains(&sent) {
+            let age = self.start.elapsed().saturating_sub(sent);
+            local.saturating_record((age.as_micros() as u64).max(1));
         }
     }
 }
 
-/// Follows the auction until the test is over.
-async fn view(node: String, heard: Arc<Heard>, ready: tokio::sync::mpsc::Sender<()>) -> Result<()> {
+/// Follows the auction until the end of the run. Drops `ready` once it has joined.
+async fn view(node: String, latencies: Arc<Latencies>, ready: tokio::sync::mpsc::Sender<()>) -> Result<()> {
     let url = format!("{}/ws", node.replacen("http", "ws", 1));
     let (mut socket, _) = tokio_tungstenite::connect_async(url).await?;
     socket
         .send(Message::text(json!({"t": "join", "a": AUCTION}).to_string()))
         .await?;
-    let mut own = Histogram::new_with_bounds(1, 60_000_000, 3)?;
-    let end = tokio::time::Instant::from_std(heard.start) + heard.measured.1 + LAST;
+    let mut local = Histogram::new_with_bounds(1, 60_000_000, 3)?;
+    let end = tokio::time::Instant::from_std(latencies.start) + latencies.measured.1 + DRAIN_TIME;
     let mut ready = Some(ready);
     while let Ok(Some(frame)) = tokio::time::timeout_at(end, socket.next()).await {
-        let frame = frame.context("a viewer was let go")?;
+        let frame = frame.context("a viewer was disconnected")?;
         let Message::Text(text) = frame else { continue };
         if text.starts_with("{\"t\":\"snap\"") {
             ready.take();
         }
-        heard.note(&text, &mut own);
+        latencies.record(&text, &mut local);
     }
     ensure!(tokio::time::Instant::now() >= end, "a viewer's socket ended");
-    heard.micros.lock().add(own)?;
+    latencies.micros.lock().add(local)?;
     Ok(())
 }
 
-/// Says the time, now and then, until it is over.
-async fn speak(socket: Socket, n: u32, of: u32, heard: Arc<Heard>) -> u64 {
-    let mut said = 0;
-    let mut at = tokio::time::Instant::now() + SPEAKER_EVERY * n / of;
+/// Sends timestamps as messages until the end of the run. Returns how many were in the measured interval.
+async fn send_messages(socket: Socket, n: u32, total: u32, latencies: Arc<Latencies>) -> u64 {
+    let mut sent = 0;
+    let mut at = tokio::time::Instant::now() + SEND_INTERVAL * n / total;
     loop {
         tokio::time::sleep_until(at).await;
-        let now = heard.start.elapsed();
-        if now >= heard.measured.1 {
-            return said;
+        let now = latencies.start.elapsed();
+        if now >= latencies.measured.1 {
+            return sent;
         }
         socket
             .chat(AUCTION, &format!("l{}", now.as_micros()), &now.as_micros().to_string())
             .await;
-        said += u64::from(now >= heard.measured.0);
-        at += SPEAKER_EVERY;
+        sent += u64::from(now >= latencies.measured.0);
+        at += SEND_INTERVAL;
     }
 }
 
-async fn speaker(api: &Api, n: usize) -> Result<Socket> {
+async fn connect_sender(api: &Api, n: usize) -> Result<Socket> {
     let token = Some(api.guest(&format!("s{n}"), Role::Bidder).await?.token);
     let (socket, mut notices) = Socket::open(SocketOptions {
         nodes: api.nodes().to_vec(),
@@ -121,56 +120,56 @@ async fn speaker(api: &Api, n: usize) -> Result<Socket> {
         ..SocketOptions::default()
     });
     while !matches!(
-        notices.recv().await.context("a speaker can't connect")?,
+        notices.recv().await.context("a sender failed to connect")?,
         Notice::Opened { .. }
     ) {}
     tokio::spawn(async move { while notices.recv().await.is_some() {} });
     Ok(socket)
 }
 
-/// Runs it; the figures as JSON.
+/// Runs the benchmark and returns its results as JSON.
 pub(crate) async fn chat(options: &ChatOptions) -> Result<Value> {
-    let (dir, cluster, api) = fresh(8).await?;
+    let (dir, cluster, api) = start_cluster(8).await?;
     let seller = api.with_token(&api.guest("seller", Role::Seller).await?.token);
-    open(&seller, AUCTION, options.seconds + 600).await?;
-    let speakers = (options.lines_per_s as f64 * SPEAKER_EVERY.as_secs_f64()).ceil() as usize;
-    let sockets = futures_util::stream::iter((0..speakers).map(|n| speaker(&api, n)));
-    let sockets: Vec<Socket> = sockets.buffer_unordered(SETUP).try_collect().await?;
+    open_auction(&seller, AUCTION, options.seconds + 600).await?;
+    let senders = (options.lines_per_s as f64 * SEND_INTERVAL.as_secs_f64()).ceil() as usize;
+    let sockets = futures_util::stream::iter((0..senders).map(|n| connect_sender(&api, n)));
+    let sockets: Vec<Socket> = sockets.buffer_unordered(SETUP_CONCURRENCY).try_collect().await?;
 
-    // Everybody is let in first; how long that takes is no part of it.
+    // Time allowed for all viewers to join, which is not measured.
     let setup = Duration::from_millis(1_000 + options.viewers * 10);
-    let from = setup + WARM;
-    let heard = Arc::new(Heard {
+    let from = setup + WARM_UP;
+    let latencies = Arc::new(Latencies {
         start: Instant::now(),
         micros: Mutex::new(Histogram::new_with_bounds(1, 60_000_000, 3)?),
         measured: (from, from + Duration::from_secs(options.seconds)),
     });
-    let (ready, mut all_in) = tokio::sync::mpsc::channel(1);
+    let (ready, mut all_joined) = tokio::sync::mpsc::channel(1);
     let mut viewers = JoinSet::new();
     for n in 0..options.viewers as usize {
         viewers.spawn(view(
             api.nodes()[n % api.nodes().len()].clone(),
-            heard.clone(),
+            latencies.clone(),
             ready.clone(),
         ));
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     drop(ready);
-    tokio::time::timeout(setup, all_in.recv())
+    tokio::time::timeout(setup, all_joined.recv())
         .await
-        .context("the viewers take too long to come in")?;
-    ensure!(heard.start.elapsed() < setup, "the viewers took too long to come in");
+        .context("timed out waiting for the viewers to join")?;
+    ensure!(latencies.start.elapsed() < setup, "the viewers took too long to join");
 
-    let mut talk = JoinSet::new();
+    let mut sender_tasks = JoinSet::new();
     for (n, socket) in sockets.into_iter().enumerate() {
-        talk.spawn(speak(socket, n as u32, speakers as u32, heard.clone()));
+        sender_tasks.spawn(send_messages(socket, n as u32, senders as u32, latencies.clone()));
     }
-    tokio::time::sleep_until((heard.start + from).into()).await;
+    tokio::time::sleep_until((latencies.start + from).into()).await;
     let (nodes, me) = (cluster.pids(), [std::process::id()]);
-    let before = Usage::now(&[&nodes, &me])?;
+    let before = CpuSnapshot::now(&[&nodes, &me])?;
     let mut lines = 0;
-    while let Some(said) = talk.join_next().await {
-        lines += said?;
+    while let Some(sent) = sender_tasks.join_next().await {
+        lines += sent?;
     }
     let spent = before.since(&[&nodes, &me])?;
     while let Some(viewer) = viewers.join_next().await {
@@ -179,7 +178,7 @@ pub(crate) async fn chat(options: &ChatOptions) -> Result<Value> {
     let panics = cluster.panics();
     ensure!(panics.is_empty(), "a node panicked: {panics:?}");
     drop((cluster, dir));
-    let micros = heard.micros.lock();
+    let micros = latencies.micros.lock();
     let ms = |quantile| micros.value_at_quantile(quantile) as f64 / 1e3;
     let due = lines * options.viewers;
     let cores = |group: usize| (spent.groups[group] / spent.seconds * 100.0).round() / 100.0;

@@ -1,11 +1,10 @@
-//! Reads at a set rate: single auctions (linearizable), pages of the list, events.
+//! Read latency at a fixed rate: single auctions (linearizable), list pages and events.
 //!
-//! Open loop: each read is due at a moment of its own, and its time counts from there, so that a slow answer makes the next ones
-//! late in the figures, too, and not only in life.
+//! The load is open-loop, and latency counts from each read's scheduled time, which avoids coordinated omission.
 
 use crate::{
-    bench::{fresh, open},
-    harness::resource_usage::Usage,
+    bench::{open_auction, start_cluster},
+    harness::resource_usage::CpuSnapshot,
 };
 use anyhow::{Result, ensure};
 use client::{Api, Role};
@@ -14,24 +13,24 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::{task::JoinSet, time::Instant};
 
-/// How many, how much.
+/// Options of `chaos bench reads`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct ReadsOptions {
-    /// Reads in a second, at three edges.
+    /// Reads per second, over three edges.
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     per_s: u64,
     /// Live auctions.
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     auctions: u64,
-    /// Measured time.
+    /// Seconds to measure.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
 }
 
-/// What is read, in turn.
+/// The kinds of read, used round-robin.
 const KINDS: [&str; 3] = ["one", "list", "events"];
 
-/// One read, and its kind.
+/// Sends the `n`th read and returns its index in `KINDS`.
 async fn read(api: &Api, n: u64, auctions: u64) -> Result<usize> {
     let (kind, id) = ((n % 3) as usize, format!("r-{}", n / 3 * 7 % auctions));
     match KINDS[kind] {
@@ -42,21 +41,21 @@ async fn read(api: &Api, n: u64, auctions: u64) -> Result<usize> {
     Ok(kind)
 }
 
-/// Runs it; the figures as JSON.
+/// Runs the benchmark and returns its results as JSON.
 pub(crate) async fn reads(options: &ReadsOptions) -> Result<Value> {
-    let (dir, cluster, api) = fresh(16).await?;
+    let (dir, cluster, api) = start_cluster(16).await?;
     let mut seller = api.clone();
     for n in 0..options.auctions {
-        // One person may only give so many orders a second.
+        // Change sellers to stay under the per-user rate limit.
         if n % 10 == 0 {
             seller = api.with_token(&api.guest(&format!("seller{n}"), Role::Seller).await?.token);
         }
-        open(&seller, &format!("r-{n}"), options.seconds + 600).await?;
+        open_auction(&seller, &format!("r-{n}"), options.seconds + 600).await?;
     }
     let (nodes, me) = (cluster.pids(), [std::process::id()]);
     let mut tasks = JoinSet::new();
     let start = Instant::now();
-    let before = Usage::now(&[&nodes, &me])?;
+    let before = CpuSnapshot::now(&[&nodes, &me])?;
     for n in 0..options.per_s * options.seconds {
         let due = start + Duration::from_secs_f64(n as f64 / options.per_s as f64);
         tokio::time::sleep_until(due).await;

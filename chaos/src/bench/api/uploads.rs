@@ -1,8 +1,8 @@
-//! Pictures and films of items: how fast a file comes in beside writing it here, and how soon a photo can be seen.
+//! Item media uploads: throughput compared with a plain file write, and the time until an uploaded photo is visible.
 //!
-//! An upload and a plain write of as many bytes go by turns, on the same disk, each until all of it is on the disk.
+//! Uploads alternate with plain writes of the same size to the same disk. Both are timed until the data is synced.
 
-use crate::bench::{fresh_in, median};
+use crate::bench::{median, start_cluster_in};
 use anyhow::{Context as _, Result, ensure};
 use client::{Api, Role, wire::NewAuction};
 use rand::Rng;
@@ -10,26 +10,26 @@ use serde_json::{Value, json};
 use std::{fs::File, io::Write, path::Path, path::PathBuf, process::Command, time::Duration};
 use tokio::time::{Instant, sleep};
 
-/// How much, how often.
+/// Options of `chaos bench uploads`.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct GoodsOptions {
-    /// Size of a file, MB.
+pub(crate) struct UploadsOptions {
+    /// File size in MiB.
     #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u64).range(1..=1_900))]
     megabytes: u64,
-    /// Files, and photos: an auction has room for twelve of each.
+    /// Number of files, and of photos. An auction holds at most twelve of each.
     #[arg(long, default_value_t = 7, value_parser = clap::value_parser!(u64).range(1..=12))]
     rounds: u64,
-    /// Disk to measure on: a folder of it.
+    /// A directory on the disk to measure.
     #[arg(long)]
     within: Option<PathBuf>,
 }
 
-const LOOK: Duration = Duration::from_millis(5);
-const FAILED: Duration = Duration::from_secs(60);
-/// How a film begins, so that its first bytes are believed.
-const FILM: &[u8] = b"\0\0\0\x18ftypisom";
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+const PROCESSING_TIMEOUT: Duration = Duration::from_secs(60);
+/// An MP4 signature, so that the upload passes content sniffing.
+const MP4_SIGNATURE: &[u8] = b"\0\0\0\x18ftypisom";
 
-/// Sends `bytes` of an auction's file that is said to have `length`, to the first node; its id.
+/// Uploads `bytes` of a file of declared size `length` to the first node with tus. Returns the upload's id.
 pub(crate) async fn upload(
     http: &reqwest::Client,
     api: &Api,
@@ -57,12 +57,12 @@ pub(crate) async fn upload(
     at.rsplit('/').next().map(str::to_owned).context("no id")
 }
 
-/// Until all that was written there is on the disk.
+/// Flushes the file system that holds `dir`.
 fn sync(dir: &Path) -> Result<()> {
     Ok(rustix::fs::syncfs(File::open(dir)?)?)
 }
 
-/// A photo of twelve megapixels, as a phone's.
+/// Generates a 12-megapixel photo, like a phone's.
 fn photo(dir: &Path) -> Result<bytes::Bytes> {
     let path = dir.join("photo.jpg");
     let made = Command::new("ffmpeg")
@@ -81,30 +81,33 @@ fn photo(dir: &Path) -> Result<bytes::Bytes> {
         ])
         .arg(&path)
         .status()
-        .context("ffmpeg makes the photo")?;
-    ensure!(made.success(), "ffmpeg made no photo");
+        .context("running ffmpeg")?;
+    ensure!(made.success(), "ffmpeg failed to generate the photo");
     Ok(std::fs::read(path)?.into())
 }
 
-/// Sends a photo; how long until it can be seen, from its last byte on.
-async fn shown(http: &reqwest::Client, api: &Api, token: &str, photo: &bytes::Bytes) -> Result<Duration> {
+/// Uploads a photo and returns the time from its last byte until it is listed.
+async fn time_until_visible(http: &reqwest::Client, api: &Api, token: &str, photo: &bytes::Bytes) -> Result<Duration> {
     let id = upload(http, api, token, "lot", photo, photo.len()).await?;
     let begun = Instant::now();
     loop {
         let list = http.get(format!("{}/api/v1/auctions/lot/goods", api.nodes()[0]));
-        let goods: Value = list.send().await?.error_for_status()?.json().await?;
-        let mut items = goods["items"].as_array().into_iter().flatten();
-        if items.any(|good| good["id"] == id.as_str()) {
+        let media: Value = list.send().await?.error_for_status()?.json().await?;
+        let mut items = media["items"].as_array().into_iter().flatten();
+        if items.any(|item| item["id"] == id.as_str()) {
             return Ok(begun.elapsed());
         }
-        ensure!(begun.elapsed() < FAILED, "a photo can't be seen after {FAILED:?}");
-        sleep(LOOK).await;
+        ensure!(
+            begun.elapsed() < PROCESSING_TIMEOUT,
+            "a photo is not visible after {PROCESSING_TIMEOUT:?}"
+        );
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Runs it; the figures as JSON.
-pub(crate) async fn goods(options: &GoodsOptions) -> Result<Value> {
-    let (dir, cluster, api) = fresh_in(options.within.as_deref(), 16).await?;
+/// Runs the benchmark and returns its results as JSON.
+pub(crate) async fn uploads(options: &UploadsOptions) -> Result<Value> {
+    let (dir, cluster, api) = start_cluster_in(options.within.as_deref(), 16).await?;
     let (seller, http) = (api.guest("seller", Role::Seller).await?, reqwest::Client::new());
     let new = NewAuction {
         id: Some("lot".into()),
@@ -119,18 +122,18 @@ pub(crate) async fn goods(options: &GoodsOptions) -> Result<Value> {
     api.start("lot").await?;
     let mut file = vec![0; usize::try_from(options.megabytes)? << 20];
     rand::rng().fill_bytes(&mut file);
-    file[..FILM.len()].copy_from_slice(FILM);
+    file[..MP4_SIGNATURE.len()].copy_from_slice(MP4_SIGNATURE);
     let file = bytes::Bytes::from(file);
     let (mut sent, mut written) = (Vec::new(), Vec::new());
     for round in 0..options.rounds {
         sync(dir.path())?;
         let begun = Instant::now();
-        // One byte is missing: nobody begins to work on it.
+        // Declare one byte more, so that the upload stays incomplete and is not processed.
         upload(&http, &api, &seller.token, "lot", &file, file.len() + 1).await?;
         sync(dir.path())?;
         sent.push(begun.elapsed().as_secs_f64());
         let begun = Instant::now();
-        // A new file, as an upload is: one that is written over finds its memory and its blocks ready.
+        // Use a new file, as an upload does. Overwriting would reuse cached pages and allocated blocks.
         File::create(dir.path().join(format!("plain-{round}")))?.write_all(&file)?;
         sync(dir.path())?;
         written.push(begun.elapsed().as_secs_f64());
@@ -138,7 +141,12 @@ pub(crate) async fn goods(options: &GoodsOptions) -> Result<Value> {
     let photo = photo(dir.path())?;
     let mut ready = Vec::new();
     for _ in 0..options.rounds {
-        ready.push(shown(&http, &api, &seller.token, &photo).await?.as_secs_f64() * 1e3);
+        ready.push(
+            time_until_visible(&http, &api, &seller.token, &photo)
+                .await?
+                .as_secs_f64()
+                * 1e3,
+        );
     }
     let panics = cluster.panics();
     ensure!(panics.is_empty(), "a node panicked: {panics:?}");

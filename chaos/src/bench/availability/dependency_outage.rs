@@ -1,22 +1,25 @@
-//! Whether bids feel it when a service beside the cluster hangs or dies: Redis, Cassandra, the store of pictures, who signs people in.
+//! Checks that bids are unaffected when Redis, Cassandra, the object store or the identity provider hangs or dies.
 //!
-//! Bids come at a set rate, each pair of people in an auction of their own; others begin uploads and sign in meanwhile, so that every service
-//! is wanted. Each is frozen, let go on, killed and started again, with a quiet time before each: bids' times are compared with those of the quiet
-//! time just before, since a machine is now faster, now slower; and the auctions' events say whether a clock stood. It fails if bids felt something
-//! (`felt`), and if a node goes on missing a service that is back. What the host has disturbed is done again (`watch`).
+//! Pairs bid at a fixed rate, each on its own auction, while another client starts uploads and sign-ins so that every
+//! service is in use. Each service is paused and resumed, then killed and restarted. Latency during an outage is
+//! compared with a baseline taken just before it, because the machine's speed drifts. The auctions' events reveal clock
+//! stalls.
 //!
-//! Start it with `make bench-sides`: there the services have a core to themselves, so that what a database takes of the machine, and gives back when
-//! it ends, isn't taken for what bids feel.
+//! The benchmark fails if bids were affected (`felt` in the output), or if a node keeps warning about a service that is
+//! back. A trial disturbed by hypervisor steal time is repeated (see `probes`).
+//!
+//! Run it with `make bench-sides`. That gives the services their own core, so that the CPU that a dead database frees
+//! does not distort the comparison.
 
 mod probes;
 
 use crate::{
-    bench::{Pair, fresh, median, open},
+    bench::{BidderPair, median, open_auction, start_cluster},
     harness::services::Service,
 };
 use anyhow::{Result, ensure};
 use client::{Api, Role};
-use probes::{Seen, Watch};
+use probes::{Measurement, Probe};
 use rustix::process::Signal;
 use serde_json::{Map, Value, json};
 use std::{path::PathBuf, time::Duration};
@@ -25,50 +28,50 @@ use tokio::{
     time::{Instant, interval, sleep},
 };
 
-/// How many, how long.
+/// Options of `chaos bench dependency-outage`.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct SidesOptions {
-    /// The folder of the services, as `.ci/full` has it.
+pub(crate) struct DependencyOutageOptions {
+    /// The services directory of `.ci/full`.
     #[arg(long)]
     services: PathBuf,
-    /// Bids in a second, of all pairs.
+    /// Total bids per second.
     #[arg(long, default_value_t = 400, value_parser = clap::value_parser!(u64).range(1..=20_000))]
     per_s: u64,
-    /// Pairs of people.
+    /// Pairs of bidders.
     #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     pairs: u64,
-    /// Calm seconds of each quiet time, and of each that isn't.
+    /// Undisturbed seconds to measure in each baseline and each outage.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
-    /// Which, of those that run. On a small machine a database beside the nodes takes more from bids than its end.
+    /// Services to test. On a small machine, a running database slows bids more than its outage does.
     #[arg(long, value_delimiter = ',', default_value = "redis,cassandra,s3,oidc")]
     only: Vec<String>,
-    /// Each service is frozen and killed so often.
+    /// How many times each service is paused and killed.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=20))]
     rounds: u64,
 }
 
 const SERVICES: [&str; 4] = ["redis", "cassandra", "s3", "oidc"];
-/// What began or ended has settled by then: a database that starts takes a core for a while.
-const SETTLES: Duration = Duration::from_secs(5);
-/// Nodes miss nothing any more by then that has come back.
-const FOUND: Duration = Duration::from_secs(60);
-/// The auctions last so long, s; nothing is begun in their last minutes.
-const LASTS_S: u64 = 3_600;
-const ENDS: Duration = Duration::from_secs(LASTS_S - 300);
-/// Between two things that bystanders do.
-const BYSTANDER: Duration = Duration::from_millis(250);
-/// So long they wait for an answer.
-const PATIENCE: Duration = Duration::from_secs(3);
-/// Without a service bids may take so many times as long as with it.
-const SLOWER_MAX: f64 = 1.1;
+/// Wait before a baseline, because a database that has just started keeps a core busy.
+const SETTLE_TIME: Duration = Duration::from_secs(5);
+/// Timeout for the nodes to notice that a service is back.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
+/// Duration of the auctions. No trial starts in their last five minutes.
+const AUCTION_SECONDS: u64 = 3_600;
+const TIME_LIMIT: Duration = Duration::from_secs(AUCTION_SECONDS - 300);
+/// Interval between the background client's requests.
+const BACKGROUND_INTERVAL: Duration = Duration::from_millis(250);
+/// Timeout of those requests.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// Largest allowed ratio of outage latency to baseline latency.
+const MAX_SLOWDOWN: f64 = 1.1;
 const QUANTILES: [(&str, f64); 2] = [("p50", 0.5), ("p99", 0.99)];
 
-/// Somebody who wants what the bids don't: puts a file up, signs in.
-async fn wants(api: Api, http: reqwest::Client, auction: String, token: String) {
-    let mut turns = interval(BYSTANDER);
+/// Starts uploads and sign-ins, so that the services which bids do not need are in use.
+async fn background_client(api: Api, http: reqwest::Client, auction: String, token: String) {
+    let mut ticker = interval(BACKGROUND_INTERVAL);
     for n in 0.. {
-        turns.tick().await;
+        ticker.tick().await;
         let node = &api.nodes()[n % api.nodes().len()];
         let upload = http
             .post(format!("{node}/api/v1/auctions/{auction}/goods"))
@@ -76,73 +79,77 @@ async fn wants(api: Api, http: reqwest::Client, auction: String, token: String) 
             .header("tus-resumable", "1.0.0")
             .header("upload-length", 1_000)
             .header("upload-metadata", "filename YS5qcGc=");
-        // What becomes of them is none of the figures.
+        // These requests are not measured, and may fail.
         let _ = tokio::join!(upload.send(), http.get(format!("{node}/auth/oidc")).send());
     }
 }
 
-/// What the nodes say that they miss; all must be ready.
-async fn missed(api: &Api, http: &reqwest::Client) -> Result<String> {
-    let mut said = String::new();
+/// The nodes' warnings about unreachable services. Fails if a node is not ready.
+async fn service_warnings(api: &Api, http: &reqwest::Client) -> Result<String> {
+    let mut found = String::new();
     for node in api.nodes() {
-        let answer = http.get(format!("{node}/readyz")).send().await?;
-        ensure!(answer.status().is_success(), "{node} isn't ready");
-        let ready: Value = answer.json().await?;
+        let response = http.get(format!("{node}/readyz")).send().await?;
+        ensure!(response.status().is_success(), "{node} isn't ready");
+        let ready: Value = response.json().await?;
         let warnings = ready["warnings"].as_array().into_iter().flatten();
-        said.extend(
+        found.extend(
             warnings
                 .map(Value::to_string)
-                .filter(|words| words.contains("gives no answer")),
+                .filter(|warning| warning.contains("gives no answer")),
         );
     }
-    Ok(said)
+    Ok(found)
 }
 
-/// Waits until no node misses anything: only then is a time quiet.
-async fn all_is_back(api: &Api, http: &reqwest::Client) -> Result<()> {
-    let until = Instant::now() + FOUND;
+/// Waits until no node warns about a service.
+async fn wait_for_services(api: &Api, http: &reqwest::Client) -> Result<()> {
+    let until = Instant::now() + RECOVERY_TIMEOUT;
     loop {
-        let missed = missed(api, http).await?;
-        if missed.is_empty() {
+        let service_warnings = service_warnings(api, http).await?;
+        if service_warnings.is_empty() {
             return Ok(());
         }
-        ensure!(Instant::now() < until, "all services run, and nodes say: {missed}");
-        sleep(BYSTANDER).await;
+        ensure!(
+            Instant::now() < until,
+            "all services are running, but nodes still warn: {service_warnings}"
+        );
+        sleep(BACKGROUND_INTERVAL).await;
     }
 }
 
-/// A quiet time, and one in which a service has had a signal, after which it runs again; `None` if the host disturbed either.
-async fn trial(
-    watch: &mut Watch,
+/// Measures a baseline and an outage caused by `signal`, then restores the service. `None` if steal time disturbed
+/// either.
+async fn run_trial(
+    probe: &mut Probe,
     (api, http): (&Api, &reqwest::Client),
     (service, signal): (&Service, Signal),
     seconds: u64,
-) -> Result<Option<Row>> {
-    all_is_back(api, http).await?;
-    watch.stood().await?;
-    sleep(SETTLES).await;
-    let Some(quiet) = watch.measure(seconds).await? else {
+) -> Result<Option<Trial>> {
+    wait_for_services(api, http).await?;
+    probe.longest_stall_ms().await?;
+    sleep(SETTLE_TIME).await;
+    let Some(baseline) = probe.measure(seconds).await? else {
         return Ok(None);
     };
     service.signal(signal)?;
-    let without = watch.measure(seconds).await?;
-    let missed = missed(api, http).await?;
+    let outage = probe.measure(seconds).await?;
+    let service_warnings = service_warnings(api, http).await?;
     if signal == Signal::STOP {
         service.signal(Signal::CONT)?;
     } else {
-        service.again().await?;
+        service.restart().await?;
     }
-    let Some(without) = without else { return Ok(None) };
-    tracing::info!(service.name, ?signal, %quiet, %without, %missed);
-    Ok(Some((service.name, quiet, without)))
+    let Some(outage) = outage else { return Ok(None) };
+    tracing::info!(service.name, ?signal, %baseline, %outage, %service_warnings);
+    Ok(Some((service.name, baseline, outage)))
 }
 
-/// Runs it; the figures as JSON.
-pub(crate) async fn sides(options: &SidesOptions) -> Result<Value> {
-    let (dir, cluster, api) = fresh(16).await?;
-    let (began, mut watch) = (Instant::now(), Watch::new(api.clone(), cluster.pids()));
+/// Runs the benchmark and returns its results as JSON.
+pub(crate) async fn dependency_outage(options: &DependencyOutageOptions) -> Result<Value> {
+    let (dir, cluster, api) = start_cluster(16).await?;
+    let (began, mut probe) = (Instant::now(), Probe::new(api.clone(), cluster.pids()));
     let http = reqwest::Client::builder()
-        .timeout(PATIENCE)
+        .timeout(REQUEST_TIMEOUT)
         .redirect(reqwest::redirect::Policy::none())
         .build()?;
     let mut load = JoinSet::new();
@@ -150,10 +157,10 @@ pub(crate) async fn sides(options: &SidesOptions) -> Result<Value> {
     for n in 0..options.pairs {
         let seller = api.guest(&format!("seller{n}"), Role::Seller).await?.token;
         let auction = format!("s-{n}");
-        open(&api.with_token(&seller), &auction, LASTS_S).await?;
-        load.spawn(watch.bids(Pair::new(&api, auction.clone(), n as usize).await?, every));
+        open_auction(&api.with_token(&seller), &auction, AUCTION_SECONDS).await?;
+        load.spawn(probe.bidder(BidderPair::new(&api, auction.clone(), n as usize).await?, every));
         if n == 0 {
-            load.spawn(wants(api.clone(), http.clone(), auction, seller));
+            load.spawn(background_client(api.clone(), http.clone(), auction, seller));
         }
     }
     let names = SERVICES
@@ -165,53 +172,53 @@ pub(crate) async fn sides(options: &SidesOptions) -> Result<Value> {
         let service = Service::new(name, &options.services);
         loop {
             ensure!(
-                began.elapsed() < ENDS,
-                "out of time after {} trials; the host disturbed {disturbed} more",
+                began.elapsed() < TIME_LIMIT,
+                "out of time after {} trials; {disturbed} more were disturbed by steal time",
                 rows.len()
             );
-            if let Some(row) = trial(&mut watch, (&api, &http), (&service, signal), options.seconds).await? {
+            if let Some(row) = run_trial(&mut probe, (&api, &http), (&service, signal), options.seconds).await? {
                 break rows.push(row);
             }
             disturbed += 1;
         }
     }
-    all_is_back(&api, &http).await?;
+    wait_for_services(&api, &http).await?;
     load.shutdown().await;
     let panics = cluster.panics();
     ensure!(panics.is_empty(), "a node panicked: {panics:?}");
     drop((cluster, dir));
-    Ok(figures(options, &rows, watch.refused(), disturbed))
+    Ok(figures(options, &rows, probe.refused(), disturbed))
 }
 
-/// A service, the quiet time, and the time without it.
-type Row = (&'static str, Seen, Seen);
+/// One trial: (service, baseline, outage).
+type Trial = (&'static str, Measurement, Measurement);
 
-/// How many times as long bids took without it.
-fn ratio((_, quiet, without): &Row, quantile: f64) -> f64 {
-    without.ms(quantile) / quiet.ms(quantile).max(1e-3)
+/// Outage latency divided by baseline latency, at `quantile`.
+fn ratio((_, baseline, outage): &Trial, quantile: f64) -> f64 {
+    outage.ms(quantile) / baseline.ms(quantile).max(1e-3)
 }
 
-/// What bids felt of each service, in words. The median of all rounds is judged: a machine has its moods.
-fn felt(rows: &[Row]) -> Vec<String> {
-    let mut felt = Vec::new();
+/// Describes each service's effect on bids, if any. It uses the median of all trials, because single ones are noisy.
+fn effects(rows: &[Trial]) -> Vec<String> {
+    let mut effects = Vec::new();
     for name in SERVICES {
         let of = || rows.iter().filter(move |row| row.0 == name);
         for (key, quantile) in QUANTILES {
-            let slower = median(of().map(|row| ratio(row, quantile))).filter(|ratio| *ratio > SLOWER_MAX);
-            felt.extend(slower.map(|ratio| format!("without {name} the {key} of bids is {ratio:.2} times as long")));
+            let slower = median(of().map(|row| ratio(row, quantile))).filter(|ratio| *ratio > MAX_SLOWDOWN);
+            effects.extend(slower.map(|ratio| format!("without {name} the {key} of bids is {ratio:.2} times as long")));
         }
-        // A clock may also stand by itself.
-        let longer = |(_, quiet, without): &Row| without.stood.saturating_sub(quiet.stood) as f64;
-        let stood = median(of().map(longer)).filter(|ms| *ms > 0.0);
-        felt.extend(stood.map(|ms| format!("without {name} a clock stood for {ms} ms")));
+        // Clocks can stall in the baseline too.
+        let longer = |(_, baseline, outage): &Trial| outage.stalled_ms.saturating_sub(baseline.stalled_ms) as f64;
+        let stalled_ms = median(of().map(longer)).filter(|ms| *ms > 0.0);
+        effects.extend(stalled_ms.map(|ms| format!("without {name} a clock stalled for {ms} ms")));
     }
-    felt
+    effects
 }
 
-fn figures(options: &SidesOptions, rows: &[Row], refused: u64, disturbed: u64) -> Value {
+fn figures(options: &DependencyOutageOptions, rows: &[Trial], refused: u64, disturbed: u64) -> Value {
     let mut figures = Map::new();
     for (key, quantile) in QUANTILES {
-        let ratio = |row: &Row| ratio(row, quantile);
+        let ratio = |row: &Trial| ratio(row, quantile);
         for name in SERVICES {
             if let Some(ratio) = median(rows.iter().filter(|row| row.0 == name).map(ratio)) {
                 figures.insert(format!("{name}_{key}_ratio"), round2(Some(ratio)));
@@ -225,19 +232,19 @@ fn figures(options: &SidesOptions, rows: &[Row], refused: u64, disturbed: u64) -
     }
     for name in SERVICES {
         let of = rows.iter().filter(|row| row.0 == name);
-        let cpu = median(of.map(|(_, quiet, without)| without.cores / quiet.cores.max(1e-3)));
+        let cpu = median(of.map(|(_, baseline, outage)| outage.cores / baseline.cores.max(1e-3)));
         figures.insert(format!("{name}_cpu_ratio"), round2(cpu));
     }
-    let longest = |seen: fn(&Row) -> u64| rows.iter().map(seen).max();
-    figures.insert("clock_stood_quiet_ms".into(), longest(|row| row.1.stood).into());
-    figures.insert("clock_stood_without_ms".into(), longest(|row| row.2.stood).into());
-    let mut felt = felt(rows);
-    felt.extend((refused > 0).then(|| format!("{refused} bids were refused")));
-    for what in &felt {
+    let longest = |measurement: fn(&Trial) -> u64| rows.iter().map(measurement).max();
+    figures.insert("clock_stood_quiet_ms".into(), longest(|row| row.1.stalled_ms).into());
+    figures.insert("clock_stood_without_ms".into(), longest(|row| row.2.stalled_ms).into());
+    let mut effects = effects(rows);
+    effects.extend((refused > 0).then(|| format!("{refused} bids were rejected")));
+    for what in &effects {
         tracing::error!("{what}");
     }
     let more = json!({"bench": "sides", "per_s": options.per_s, "pairs": options.pairs, "seconds": options.seconds, "rounds": options.rounds, "refused": refused, "disturbed": disturbed,
-        "apart": std::env::var_os("SERVICES_CORE").is_some(), "felt": felt.len()});
+        "apart": std::env::var_os("SERVICES_CORE").is_some(), "felt": effects.len()});
     figures.extend(more.as_object().cloned().unwrap_or_default());
     figures.into()
 }
@@ -251,35 +258,36 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Bids that took so long, ms, while a clock stood for so long.
-    fn seen((took, stood): (u64, u64)) -> Seen {
+    /// A measurement with one bid latency and a clock stall, in milliseconds.
+    fn measurement((took, stalled_ms): (u64, u64)) -> Measurement {
         let mut times = hdrhistogram::Histogram::new(3).unwrap();
         times.record(took * 1_000).unwrap();
-        Seen {
+        Measurement {
             times,
             cores: 1.0,
-            stood,
+            stalled_ms,
         }
     }
 
     #[test]
-    fn what_bids_feel_in_most_rounds_is_told() {
-        // the quiet time and that without, in three rounds | how much is felt
-        for (rounds, many) in [
+    fn an_effect_in_most_rounds_is_reported() {
+        // (baseline, outage) in three rounds; expected number of effects
+        for (rounds, expected) in [
             ([((20, 0), (21, 0)), ((20, 0), (20, 0)), ((20, 0), (90, 50))], 0),
             ([((20, 0), (24, 0)), ((20, 0), (20, 0)), ((20, 0), (24, 0))], 2),
             ([((20, 0), (20, 7)), ((20, 0), (20, 0)), ((20, 0), (20, 7))], 1),
             ([((20, 9), (20, 7)), ((20, 9), (20, 7)), ((20, 9), (20, 7))], 0),
         ] {
-            let felt = felt(&rounds.map(|(quiet, without)| ("redis", seen(quiet), seen(without))));
-            assert_eq!(felt.len(), many, "{felt:?}");
+            let effects =
+                effects(&rounds.map(|(baseline, outage)| ("redis", measurement(baseline), measurement(outage))));
+            assert_eq!(effects.len(), expected, "{effects:?}");
         }
     }
 
     #[test]
-    fn a_service_that_is_felt_only_while_it_hangs_is_told() {
-        // Hangs and deaths by turns: just half of all rows.
-        let rows = [40, 20, 40, 20].map(|took| ("redis", seen((20, 0)), seen((took, 0))));
-        assert_eq!(felt(&rows).len(), QUANTILES.len());
+    fn an_effect_of_pauses_alone_is_reported() {
+        // Pauses and kills alternate, so only half of the trials are slow.
+        let rows = [40, 20, 40, 20].map(|took| ("redis", measurement((20, 0)), measurement((took, 0))));
+        assert_eq!(effects(&rows).len(), QUANTILES.len());
     }
 }

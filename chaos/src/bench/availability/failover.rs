@@ -1,32 +1,32 @@
-//! How long bidding stands still when a node dies: SIGKILL, then in each shard that it led the first acceptance of a bid that
-//! was *called after* the kill. Acknowledged bids are remembered and looked for in the log at the end.
+//! Failover time: from SIGKILL of a node until each shard that it led accepts a bid that was *sent after* the kill. At
+//! the end, every acknowledged bid must be in the log.
 //!
 //! ```text
 //!   shard 1   pair, pair            <- node 2 leads        kill -9 node 2
-//!   shard 2   pair                  <- node 1 leads           |--- ms ---> accepted in shard 1   a sample each
+//!   shard 2   pair                  <- node 1 leads           |--- ms ---> accepted in shard 1   one sample each
 //!   shard 3   pair                  <- node 2 leads           |------ ms ------> … in shard 3
 //! ```
 //!
-//! Every shard has a live auction and a pair of people who bid on it, so that all of them are awake and all that the dead node
-//! led are measured; their sockets are spread over all nodes: some lose their own edge with the leader, as in life. The nodes
-//! die by turns, so that each leads about a third when it does.
+//! Every shard has a live auction with a pair of bidders, so no shard is quiesced. Their sockets are spread over all
+//! nodes, so some lose their edge along with the leader. Nodes are killed in turn, each while it leads about a third of
+//! the shards.
 //!
-//! Every failover comes with an account (`account`: noticed, stood, in office, answered), its slowest shards in a line each;
-//! and with a judgement of the clock (`trail`): bidding time eaten or given back beyond G5 is counted, and fails the bench.
+//! `breakdown` splits each failover into detection, election and the start of the leader epoch. `bid_trace` checks the
+//! shard clock across it. Bidding time lost or gained beyond G5 fails the benchmark.
 
+mod bid_trace;
 mod breakdown;
-mod log_timeline;
 mod summary;
 
 use crate::{
-    bench::{Pair, SETUP, fresh, ids_in, open},
+    bench::{BidderPair, SETUP_CONCURRENCY, ids_in_shard, open_auction, start_cluster},
     harness::{cluster::Cluster, resource_usage},
 };
 use anyhow::{Context as _, Result, ensure};
-use breakdown::{Account, Mark};
+use bid_trace::{BidTrace, TracedBid};
+use breakdown::{Breakdown, LogMark};
 use client::{Api, Dice, Role, wire::Event};
 use futures_util::{StreamExt as _, TryStreamExt as _, future::try_join_all};
-use log_timeline::{Call, Trail};
 use parking_lot::Mutex;
 use std::{
     collections::BTreeSet,
@@ -34,137 +34,143 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use summary::{Sample, Sum};
+use summary::{Sample, Summary};
 use tokio::{sync::watch, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
-/// Auctions at least, however few shards there are: one pair alone would find the leader by luck.
-const PAIRS_MIN: usize = 6;
-/// Bids of all pairs together, a second, about: the question is availability, not throughput.
+/// Minimum number of auctions. A single pair could be connected to the next leader by chance.
+const MIN_PAIRS: usize = 6;
+/// Approximate total bids per second. It is low because this measures availability, not throughput.
 const RATE: usize = 2_000;
-/// A cluster that takes longer than this to accept a bid again has failed.
-const FAILED: Duration = Duration::from_secs(30);
-/// Between two kills, after the node is ready: its replicas catch up, and leaderships come home.
-const SETTLE: Duration = Duration::from_millis(1_500);
-/// How long leaderships may take to come home to a node that is back.
-const HOME: Duration = Duration::from_secs(40);
+/// Timeout for a shard to accept bids again.
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
+/// Wait after a restarted node is ready, for its replicas to catch up.
+const SETTLE_TIME: Duration = Duration::from_millis(1_500);
+/// Timeout for leadership to return to a restarted node.
+const LEADERSHIP_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// Slowest shards of a kill that are told of.
-const TOLD: usize = 3;
+/// How many of the slowest shards are logged for each kill.
+const LOGGED_SHARDS: usize = 3;
 
-/// What is killed, and how often.
+/// Options of `chaos bench failover`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct FailoverOptions {
-    /// Nodes to kill, one after another.
+    /// Number of kills.
     #[arg(long, default_value_t = 20)]
     kills: usize,
-    /// Shards of the cluster.
+    /// Number of shards.
     #[arg(long, default_value_t = 16)]
     shards: u32,
-    /// A file that sums up runs: the samples of this one are added to it, and the figures are those of all in it.
+    /// Append this run's samples to a file, and report over all runs in it.
     #[arg(long)]
     sum: Option<PathBuf>,
 }
 
-/// Ids of bids that were accepted.
+/// Ids of acknowledged bids.
 type Acked = Arc<Mutex<BTreeSet<String>>>;
 
-/// The pair of one auction, as the harness sees it.
-struct Bidding {
+/// The harness's view of one auction and its pair of bidders.
+struct AuctionLoad {
     shard: u32,
     auction: String,
-    /// Newest call among accepted bids, and when it was accepted.
+    /// When the latest accepted bid was sent and acknowledged.
     accepted: watch::Receiver<Option<(Instant, Instant)>>,
-    trail: Arc<Mutex<Trail>>,
+    trace: Arc<Mutex<BidTrace>>,
 }
 
-/// Kills nodes; the figures as JSON.
+/// Runs the benchmark and returns its results as JSON.
 pub(crate) async fn failover(options: &FailoverOptions) -> Result<serde_json::Value> {
     let (kills, shards) = (options.kills, options.shards);
     ensure!(kills > 0 && shards > 0, "kills and shards must be at least 1");
-    let mut sum = Sum::open(options.sum.as_deref(), shards)?;
+    let mut summary = Summary::open(options.sum.as_deref(), shards)?;
     let busy = resource_usage::busy_percent().await?;
-    let (dir, mut cluster, api) = fresh(shards).await?;
+    let (dir, mut cluster, api) = start_cluster(shards).await?;
     let acked = Acked::default();
     let stop = CancellationToken::new();
     let mut tasks = JoinSet::new();
-    let bidding = start(&api, shards, kills as u64 * 60, &acked, &stop, &mut tasks).await?;
+    let loads = start(&api, shards, kills as u64 * 60, &acked, &stop, &mut tasks).await?;
     for n in 0..kills {
         let now = Instant::now();
-        try_join_all(bidding.iter().map(|one| wait_accepted(one, now))).await?;
+        try_join_all(loads.iter().map(|one| wait_accepted(one, now))).await?;
         let node = (n % 3) as u64 + 1;
-        let samples = kill(&mut cluster, &api, node, &bidding).await?;
-        told(n + 1, node, &samples);
-        sum.add(samples);
+        let samples = kill(&mut cluster, &api, node, &loads).await?;
+        log_kill(n + 1, node, &samples);
+        summary.add(samples);
         cluster.spawn(node)?;
         cluster.ready(node, &api, Duration::from_secs(30)).await?;
-        tokio::time::sleep(SETTLE).await;
+        tokio::time::sleep(SETTLE_TIME).await;
     }
     stop.cancel();
     while tasks.join_next().await.is_some() {}
-    let kept = kept(&api, &bidding).await?;
+    let logged = logged_ids(&api, &loads).await?;
     let acked = acked.lock();
     let panics = cluster.panics();
     ensure!(panics.is_empty(), "a node panicked: {panics:?}");
     drop((cluster, dir));
-    let mut figures = sum.close(kills, acked.len(), acked.difference(&kept).count())?;
+    let mut figures = summary.close(kills, acked.len(), acked.difference(&logged).count())?;
     figures["others_percent_before"] = busy.into();
     Ok(figures)
 }
 
 /// Kills a node and waits until every shard that it led accepts bids again.
-async fn kill(cluster: &mut Cluster, api: &Api, node: u64, bidding: &[Bidding]) -> Result<Vec<Sample>> {
-    let lost = led_by(api, node, bidding).await?;
+async fn kill(cluster: &mut Cluster, api: &Api, node: u64, loads: &[AuctionLoad]) -> Result<Vec<Sample>> {
+    let lost = led_by(api, node, loads).await?;
     let logs = (1..=3).filter(|id| *id != node);
     let logs = logs
         .map(|id| Ok((id, cluster.files(id)?.1)))
         .collect::<Result<Vec<_>>>()?;
-    let (mark, killed) = (Mark::now(logs)?, Instant::now());
+    let (mark, killed) = (LogMark::now(logs)?, Instant::now());
     cluster.kill(node)?;
-    // All at once: who waited for one after the other would see a shard's second acceptance instead of its first.
+    // Wait concurrently. Waiting in sequence could observe a shard's second acceptance instead of its first.
     try_join_all(lost.iter().map(|one| wait_accepted(one, killed))).await?;
-    let account = mark.account()?;
-    let sample = |one: &&Bidding| sample(one, killed, &account);
+    let phases = mark.breakdown()?;
+    let sample = |one: &&AuctionLoad| sample(one, killed, &phases);
     lost.iter().map(sample).collect()
 }
 
-/// One shard's failover.
-fn sample(one: &Bidding, killed: Instant, account: &Account) -> Result<Sample> {
-    let around = one.trail.lock().around(killed);
-    let around = around.with_context(|| format!("shard {}: nothing accepted on both sides of a kill", one.shard))?;
-    let of = account.shards.get(&one.shard).copied().unwrap_or_default();
+/// Computes the sample for one shard's failover.
+fn sample(one: &AuctionLoad, killed: Instant, phases: &Breakdown) -> Result<Sample> {
+    let around = one.trace.lock().around(killed);
+    let around = around.with_context(|| format!("shard {}: no accepted bid before and after the kill", one.shard))?;
+    let election = phases.shards.get(&one.shard).copied().unwrap_or_default();
     let pending = around.pending;
     Ok(Sample {
         shard: one.shard,
-        ms: around.waited(),
-        noticed: account.noticed.map(|noticed| noticed.1),
-        stood: of.stood,
-        stands: of.stands,
-        office: of.office,
-        offices: of.offices,
-        leader: of.leader,
+        ms: around.failover_ms(),
+        noticed: phases.detected.map(|noticed| noticed.1),
+        stood: election.first_campaign,
+        stands: election.campaigns,
+        office: election.first_epoch,
+        offices: election.epochs,
+        leader: election.leader,
         freed: pending.map(|call| around.since_kill(call.answered)),
-        called: around.since_kill(around.after.called),
+        called: around.since_kill(around.after.sent),
         edges: [pending.and_then(|call| call.edge), around.after.edge],
-        // Without a new office (the dead node didn't lead it any more) the clock may have gone on all the time.
-        eaten: of.office.and_then(|at| around.eaten_too_much(at)),
-        given: around.given_too_much(),
-        outran: around.outran(),
+        // Without a new leader epoch the killed node was no longer the leader, and the clock may have kept running.
+        eaten: election.first_epoch.and_then(|at| around.excess_advance_ms(at)),
+        given: around.excess_loss_ms(),
+        outran: around.drift_ms(),
     })
 }
 
-/// A line for the kill, and one for each of its slowest shards.
-fn told(kill: usize, node: u64, samples: &[Sample]) {
+/// Logs the kill and its slowest shards.
+fn log_kill(kill: usize, node: u64, samples: &[Sample]) {
     let mut slowest: Vec<&Sample> = samples.iter().collect();
     slowest.sort_by(|a, b| b.ms.total_cmp(&a.ms));
     let most = slowest.first().map(|sample| sample.ms.round());
-    tracing::info!(kill, node, shards = samples.len(), slowest_ms = most, "accepting again");
-    for sample in slowest.into_iter().take(TOLD) {
+    tracing::info!(
+        kill,
+        node,
+        shards = samples.len(),
+        slowest_ms = most,
+        "failover complete"
+    );
+    for sample in slowest.into_iter().take(LOGGED_SHARDS) {
         tracing::info!(kill, "{sample}");
     }
 }
 
-/// Opens an auction in each shard (more in each if they are few), and sets pairs to bid on them.
+/// Opens at least one auction per shard and starts a pair of bidders on each.
 async fn start(
     api: &Api,
     shards: u32,
@@ -172,115 +178,114 @@ async fn start(
     acked: &Acked,
     stop: &CancellationToken,
     tasks: &mut JoinSet<()>,
-) -> Result<Vec<Bidding>> {
-    let each = PAIRS_MIN.div_ceil(shards as usize);
+) -> Result<Vec<AuctionLoad>> {
+    let each = MIN_PAIRS.div_ceil(shards as usize);
     let auctions: Vec<(u32, String)> = (1..=shards)
-        .flat_map(|shard| ids_in(shard, shards).take(each).map(move |id| (shard, id)))
+        .flat_map(|shard| ids_in_shard(shard, shards).take(each).map(move |id| (shard, id)))
         .collect();
     let think = Duration::from_secs_f64(auctions.len() as f64 / RATE as f64);
     let one = |(n, (shard, id)): (usize, (u32, String))| async move {
-        // A seller each: one person who opens hundreds of auctions at once is, rightly, told to slow down.
+        // Each auction has its own seller, to stay under the per-user rate limit.
         let seller = api.with_token(&api.guest(&format!("s{n}"), Role::Seller).await?.token);
         ensure!(
-            open(&seller, &id, seconds).await? == shard,
-            "{id} lies in another shard"
+            open_auction(&seller, &id, seconds).await? == shard,
+            "{id} is in an unexpected shard"
         );
-        Ok((shard, n, Pair::new(api, id, n).await?))
+        Ok((shard, n, BidderPair::new(api, id, n).await?))
     };
-    let pairs: Vec<(u32, usize, Pair)> = futures_util::stream::iter(auctions.into_iter().enumerate())
+    let pairs: Vec<(u32, usize, BidderPair)> = futures_util::stream::iter(auctions.into_iter().enumerate())
         .map(one)
-        .buffer_unordered(SETUP)
+        .buffer_unordered(SETUP_CONCURRENCY)
         .try_collect()
         .await?;
-    let mut bidding = Vec::with_capacity(pairs.len());
+    let mut loads = Vec::with_capacity(pairs.len());
     for (shard, n, pair) in pairs {
-        let (tell, accepted) = watch::channel(None);
-        let trail = Arc::<Mutex<Trail>>::default();
-        bidding.push(Bidding {
+        let (accepted_tx, accepted) = watch::channel(None);
+        let trace = Arc::<Mutex<BidTrace>>::default();
+        loads.push(AuctionLoad {
             shard,
             auction: pair.auction.clone(),
             accepted,
-            trail: trail.clone(),
+            trace: trace.clone(),
         });
-        let told = Told {
+        let reporter = BidReporter {
             acked: acked.clone(),
-            accepted: tell,
-            trail,
+            accepted: accepted_tx,
+            trace,
         };
-        tasks.spawn(bid(pair, n, think, told, stop.clone()));
+        tasks.spawn(bid(pair, n, think, reporter, stop.clone()));
     }
-    Ok(bidding)
+    Ok(loads)
 }
 
-/// What a node leads by every other node's word, once it leads anything: a node that was killed before gets its
-/// leaderships back after a while.
-async fn led_by<'a>(api: &Api, node: u64, bidding: &'a [Bidding]) -> Result<Vec<&'a Bidding>> {
-    let until = Instant::now() + HOME;
+/// Waits until `node` leads its share of the shards, and returns their auctions. After a restart that takes a while.
+async fn led_by<'a>(api: &Api, node: u64, loads: &'a [AuctionLoad]) -> Result<Vec<&'a AuctionLoad>> {
+    let until = Instant::now() + LEADERSHIP_TIMEOUT;
     loop {
         let cluster = api.cluster().await?;
-        let led: Vec<_> = bidding
+        let led: Vec<_> = loads
             .iter()
             .filter(|one| cluster.leader(one.shard) == Some(node))
             .collect();
-        // A third of many; of few, any.
-        if led.len() >= (bidding.len() / 4).max(1) {
+        // Expect about a third, but at least one.
+        if led.len() >= (loads.len() / 4).max(1) {
             return Ok(led);
         }
         ensure!(
             Instant::now() < until,
             "node {node} leads {} of {} shards",
             led.len(),
-            bidding.len()
+            loads.len()
         );
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
 }
 
-/// Waits until a bid that was called after `from` is accepted; gives the moment at which it was.
-async fn wait_accepted(one: &Bidding, from: Instant) -> Result<Instant> {
+/// Waits until a bid sent after `from` is accepted, and returns when that happened.
+async fn wait_accepted(one: &AuctionLoad, from: Instant) -> Result<Instant> {
     let mut accepted = one.accepted.clone();
     let wait = accepted.wait_for(|newest| newest.is_some_and(|(called, _)| called > from));
-    let newest = tokio::time::timeout(FAILED, wait).await;
-    let newest = *newest.with_context(|| format!("no bid is accepted any more in shard {}", one.shard))??;
-    Ok(newest.context("waited for")?.1)
+    let newest = tokio::time::timeout(FAILOVER_TIMEOUT, wait).await;
+    let newest = *newest.with_context(|| format!("shard {} has stopped accepting bids", one.shard))??;
+    Ok(newest.context("no accepted bid")?.1)
 }
 
-/// Ids of all bids that the cluster has.
-async fn kept(api: &Api, bidding: &[Bidding]) -> Result<BTreeSet<String>> {
-    let mut kept = BTreeSet::new();
-    for one in bidding {
+/// Ids of all commands in the auctions' exports.
+async fn logged_ids(api: &Api, loads: &[AuctionLoad]) -> Result<BTreeSet<String>> {
+    let mut logged = BTreeSet::new();
+    for one in loads {
         let text = api.export(&one.auction, false).await?;
         let events = text.lines().skip(1);
-        kept.extend(events.filter_map(|line| serde_json::from_str::<Event>(line).ok()?.id));
+        logged.extend(events.filter_map(|line| serde_json::from_str::<Event>(line).ok()?.id));
     }
-    Ok(kept)
+    Ok(logged)
 }
 
-/// Where a pair says what it saw.
-struct Told {
+/// Where a pair reports its results.
+struct BidReporter {
     acked: Acked,
     accepted: watch::Sender<Option<(Instant, Instant)>>,
-    trail: Arc<Mutex<Trail>>,
+    trace: Arc<Mutex<BidTrace>>,
 }
 
-async fn bid(mut pair: Pair, n: usize, think: Duration, told: Told, stop: CancellationToken) {
-    let mut dice = Dice::new(n as u64);
+async fn bid(mut pair: BidderPair, n: usize, think: Duration, reporter: BidReporter, stop: CancellationToken) {
+    let mut rng = Dice::new(n as u64);
     let think_us = think.as_micros() as u64;
     while !stop.is_cancelled() {
         let (called, side) = (Instant::now(), pair.turn);
         let (id, verdict) = pair.bid().await;
         let answered = Instant::now();
         let accepted = verdict.ok().filter(|verdict| verdict.ok).map(|verdict| verdict.ct);
-        told.trail.lock().note(Call {
-            called,
+        reporter.trace.lock().record(TracedBid {
+            sent: called,
             answered,
             accepted,
             edge: pair.sockets[side].node(),
         });
         if accepted.is_some() {
-            told.acked.lock().insert(id);
-            told.accepted.send_replace(Some((called, answered)));
+            reporter.acked.lock().insert(id);
+            reporter.accepted.send_replace(Some((called, answered)));
         }
-        tokio::time::sleep(Duration::from_micros(dice.between(think_us / 2, think_us * 3 / 2))).await;
+        tokio::time::sleep(Duration::from_micros(rng.between(think_us / 2, think_us * 3 / 2))).await;
     }
 }

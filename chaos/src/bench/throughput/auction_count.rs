@@ -1,19 +1,18 @@
-//! What a bid costs among few auctions and among many: it should be the same.
+//! Checks that the CPU cost of a bid does not depend on the number of live auctions.
 //!
-//! A client is a pair of people with one bid under way, as in `bids`; but each bid goes to another of the pair's auctions, so
-//! that all live auctions are bid on in turn, whatever their number. The clients stay the same: what differs between steps is
-//! only how many auctions there are. The cost is the nodes' CPU per accepted bid; the ratio is the dearest step's to the
-//! cheapest's, by the medians of some rounds.
+//! As in `bids`, a client is a pair of bidders with one bid in flight, but each bid goes to the next of the pair's
+//! auctions. The number of clients is fixed, so steps differ only in the number of auctions. The result is the ratio of
+//! the highest to the lowest median node CPU time per accepted bid.
 //!
-//! Each figure is of a fresh cluster, and the steps take turns: in one cluster that grows, the last step would pay for the
-//! history of the first, and on a machine whose speed drifts for the hour.
+//! Each measurement uses a fresh cluster, and steps are interleaved. Otherwise later steps would pay for the history of
+//! earlier ones, and for drift in the machine's speed.
 //!
-//! The smallest step is one auction for each client: a single auction with one bid under way costs more a bid, since nothing
-//! shares its way through log and disk, and would flatter the larger steps.
+//! The smallest step has one auction per client. With a single bid in flight there is no group commit, and its higher
+//! cost would flatter the larger steps.
 
 use super::bids::BidsOptions;
 use crate::{
-    bench::{SETUP, fresh_in, median, open},
+    bench::{SETUP_CONCURRENCY, median, open_auction, start_cluster_in},
     harness::resource_usage::{self, round1},
 };
 use anyhow::{Result, ensure};
@@ -23,22 +22,22 @@ use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-/// How many, how long.
+/// Options of `chaos bench auction-count`.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct FlatOptions {
-    /// Live auctions at each step, rising.
+pub(crate) struct AuctionCountOptions {
+    /// Number of live auctions in each step, ascending.
     #[arg(long, value_delimiter = ',', default_values_t = [256usize, 1_000, 10_000])]
     auctions: Vec<usize>,
-    /// Each step is measured so often, in turns with the others.
+    /// Measurements per step, interleaved with the other steps.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=20))]
     rounds: u64,
     #[command(flatten)]
     bids: BidsOptions,
 }
 
-const WARM: Duration = Duration::from_secs(1);
-/// Auctions of one seller: more at once would be told to slow down.
-const SOLD: usize = 50;
+const WARM_UP: Duration = Duration::from_secs(1);
+/// More auctions per seller would hit the rate limit.
+const AUCTIONS_PER_SELLER: usize = 50;
 
 /// One of a pair's auctions.
 struct Lot {
@@ -47,23 +46,23 @@ struct Lot {
     turn: usize,
 }
 
-/// Two people who overbid each other, in one of their auctions after the other.
-struct Hopper {
+/// Two bidders who outbid each other, cycling through their auctions.
+struct CyclingPair {
     sockets: [Socket; 2],
     lots: Vec<Lot>,
     at: usize,
-    dice: Dice,
+    rng: Dice,
 }
 
-/// What one step came to, in one cluster.
+/// The result of one step in one cluster.
 struct Step {
     cost_us: f64,
     per_s: f64,
     others: f64,
 }
 
-/// Runs it; the figures as JSON.
-pub(crate) async fn flat(options: &FlatOptions) -> Result<Value> {
+/// Runs the benchmark and returns its results as JSON.
+pub(crate) async fn auction_count(options: &AuctionCountOptions) -> Result<Value> {
     let BidsOptions {
         clients,
         seconds,
@@ -73,7 +72,7 @@ pub(crate) async fn flat(options: &FlatOptions) -> Result<Value> {
     let rising = options.auctions.windows(2).all(|pair| pair[0] < pair[1]);
     ensure!(
         rising && options.auctions.first().is_some_and(|first| *first >= clients),
-        "steps must rise, from at least one auction for each of the {clients} clients"
+        "--auctions must be ascending and start at {clients} or more, one per client"
     );
     let mut steps: Vec<Vec<Step>> = options.auctions.iter().map(|_| Vec::new()).collect();
     for round in 0..options.rounds {
@@ -105,24 +104,24 @@ pub(crate) async fn flat(options: &FlatOptions) -> Result<Value> {
     Ok(figures)
 }
 
-/// So many live auctions in a cluster of their own.
+/// Measures a fresh cluster with `live` auctions.
 async fn step(options: &BidsOptions, live: usize) -> Result<Step> {
     let (clients, seconds) = (options.clients, options.seconds);
-    let (dir, cluster, api) = fresh_in(options.dir.as_deref(), options.shards).await?;
-    let mut hoppers = hoppers(&api, clients).await?;
+    let (dir, cluster, api) = start_cluster_in(options.dir.as_deref(), options.shards).await?;
+    let mut pairs = connect_pairs(&api, clients).await?;
     open_all(&api, live, seconds).await?;
     for n in 0..live {
-        hoppers[n % clients].lots.push(Lot {
+        pairs[n % clients].lots.push(Lot {
             auction: id(n),
             amount: 99,
             turn: 0,
         });
     }
     let mut tasks = JoinSet::new();
-    let from = Instant::now() + WARM;
+    let from = Instant::now() + WARM_UP;
     let until = from + Duration::from_secs(seconds);
-    for hopper in hoppers {
-        tasks.spawn(hop(hopper, from, until));
+    for cycling in pairs {
+        tasks.spawn(bid_round_robin(cycling, from, until));
     }
     let (nodes, me) = (cluster.pids(), [std::process::id()]);
     let groups: [&[u32]; 2] = [&nodes, &me];
@@ -141,18 +140,18 @@ async fn step(options: &BidsOptions, live: usize) -> Result<Step> {
     })
 }
 
-/// The dearest to the cheapest, to two places.
+/// The highest cost divided by the lowest, to two decimals.
 fn ratio(costs: &[f64]) -> Option<f64> {
-    let dearest = costs.iter().copied().reduce(f64::max)?;
-    let cheapest = costs.iter().copied().reduce(f64::min)?;
-    Some((dearest / cheapest * 100.0).round() / 100.0)
+    let highest = costs.iter().copied().reduce(f64::max)?;
+    let lowest = costs.iter().copied().reduce(f64::min)?;
+    Some((highest / lowest * 100.0).round() / 100.0)
 }
 
 fn id(n: usize) -> String {
     format!("flat-{n}")
 }
 
-async fn hoppers(api: &Api, clients: usize) -> Result<Vec<Hopper>> {
+async fn connect_pairs(api: &Api, clients: usize) -> Result<Vec<CyclingPair>> {
     let one = |n: usize| async move {
         let mut sockets = Vec::with_capacity(2);
         for side in 0..2 {
@@ -168,53 +167,48 @@ async fn hoppers(api: &Api, clients: usize) -> Result<Vec<Hopper>> {
             sockets.push(Socket::open(options).0);
         }
         let sockets = sockets.try_into().map_err(|_| anyhow::anyhow!("two sockets"))?;
-        anyhow::Ok(Hopper {
+        anyhow::Ok(CyclingPair {
             sockets,
             lots: Vec::new(),
             at: 0,
-            dice: Dice::new(n as u64),
+            rng: Dice::new(n as u64),
         })
     };
     let all = futures_util::stream::iter(0..clients).map(one);
-    all.buffer_unordered(SETUP).try_collect().await
+    all.buffer_unordered(SETUP_CONCURRENCY).try_collect().await
 }
 
-/// Opens so many auctions, those of one seller one after another.
+/// Opens `live` auctions. Each seller opens its own sequentially.
 async fn open_all(api: &Api, live: usize, seconds: u64) -> Result<()> {
     let lots: Vec<usize> = (0..live).collect();
-    let sellers = lots.chunks(SOLD).map(|lots| {
+    let sellers = lots.chunks(AUCTIONS_PER_SELLER).map(|lots| {
         let lots = lots.to_vec();
         async move {
             let name = format!("s{}", lots.first().copied().unwrap_or_default());
             let seller = api.with_token(&api.guest(&name, Role::Seller).await?.token);
             for n in lots {
-                open(&seller, &id(n), seconds + 600).await?;
+                open_auction(&seller, &id(n), seconds + 600).await?;
             }
             anyhow::Ok(())
         }
     });
     let all = futures_util::stream::iter(sellers.collect::<Vec<_>>());
-    all.buffer_unordered(SETUP).try_collect().await
+    all.buffer_unordered(SETUP_CONCURRENCY).try_collect().await
 }
 
-/// Bids until the time is over; how many were accepted within it.
-async fn hop(mut hopper: Hopper, from: Instant, until: Instant) -> Result<u64> {
+/// Bids until `until`. Returns how many bids were accepted after `from`.
+async fn bid_round_robin(mut cycling: CyclingPair, from: Instant, until: Instant) -> Result<u64> {
     let mut accepted = 0;
     loop {
         let called = Instant::now();
         if called >= until {
             return Ok(accepted);
         }
-        let Hopper {
-            sockets,
-            lots,
-            at,
-            dice,
-        } = &mut hopper;
+        let CyclingPair { sockets, lots, at, rng } = &mut cycling;
         *at = (*at + 1) % lots.len();
         let lot = &mut lots[*at];
         lot.amount += 1;
-        let verdict = sockets[lot.turn].bid(&lot.auction, lot.amount, &dice.id("f-")).await;
+        let verdict = sockets[lot.turn].bid(&lot.auction, lot.amount, &rng.id("f-")).await;
         lot.turn = 1 - lot.turn;
         let verdict = verdict.map_err(|error| anyhow::anyhow!("{}: {error}", lot.auction))?;
         ensure!(verdict.ok, "{}: {:?}", lot.auction, verdict.code);
@@ -227,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_ratio_is_of_the_dearest_to_the_cheapest() {
+    fn the_ratio_is_the_highest_cost_over_the_lowest() {
         for (costs, expected) in [(&[][..], None), (&[50.0], Some(1.0)), (&[60.0, 50.0, 55.0], Some(1.2))] {
             assert_eq!(ratio(costs), expected, "{costs:?}");
         }

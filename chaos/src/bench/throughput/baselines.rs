@@ -1,23 +1,25 @@
-//! Ours beside its peers, on one machine, by turns: durable bids a second against etcd's puts and a Redis job queue's jobs.
+//! Compares durable bids per second with etcd's puts and BullMQ's jobs, in interleaved runs on one machine.
 //!
 //! ```text
-//!   round 1:  ours 64  ours 256  bullmq 64  bullmq 256  etcd 256 …     each with fresh servers and an empty folder
+//!   round 1:  ours 64  ours 256  bullmq 64  bullmq 256  etcd 256 …     each with fresh servers and an empty directory
 //!   round 2:  the same                                                 on the same disk
 //!   round 3:  the same        --> medians over rounds --> ratios, one line of flat JSON
 //! ```
 //!
-//! All are driven by the same number of closed-loop clients, each of which waits for its answer, with the same payload: what
-//! one bid is in our log. What isn't alike, and whom it favours:
-//! - etcd: three members, puts to the leader over gRPC by etcd's own Go client, no hop in between (ours: over WebSocket
-//!   through an edge, which is the leader for a third of the bids). All its clients share 8 connections, so a system call
-//!   carries many puts (ours: two sockets a client); `etcd_each` is etcd with a connection for each client. It has one
-//!   Raft group (ours: `--shards` of them); `ours_one` is ours with one. etcd keeps every version of a key on disk; ours keeps
-//!   the auction and its bids in memory.
-//! - BullMQ: one Redis, unreplicated, `appendfsync always`; a job is one SET (ours: three fsynced copies, rules, hash chain).
-//! - Clients share the two cores with the servers, and a client in Go, Node and Rust costs differently: so each run tells
-//!   the CPU of its servers per operation and that of its clients, apart.
+//! All systems get the same number of closed-loop clients, and a payload the size of one bid in our log. The
+//! differences:
 //!
-//! The machine's other work is sampled before each run and during it, and told: a rate from a busy machine is no rate.
+//! - etcd has three members, and its Go client sends puts straight to the leader over gRPC. Bids go over WebSocket
+//!   through an edge, which is the leader for a third of them. etcd's clients share 8 connections, so one system call
+//!   carries many puts, whereas ours have two sockets each. `etcd_each` gives each client its own connection. etcd has
+//!   one Raft group and we have `--shards`; `ours_one` has one. etcd keeps every version of a key on disk, and we keep
+//!   an auction and its bids in memory.
+//! - BullMQ uses one unreplicated Redis with `appendfsync always`, and a job is one SET. A bid has three fsynced
+//!   copies, rules and a hash chain.
+//! - Clients share the cores with the servers, and Go, Node and Rust clients differ in cost. Each run therefore reports
+//!   server and client CPU per operation separately.
+//!
+//! Background load is sampled before and during each run and reported, because it invalidates the rates.
 
 mod servers;
 
@@ -27,40 +29,39 @@ use anyhow::{Context as _, Result, ensure};
 use prost::Message as _;
 use proto::log::v1;
 use serde_json::{Map, Value};
-use servers::{Bullmq, Etcd, Peer, Tools};
+use servers::{Baseline, Bullmq, Etcd, Tools};
 use std::{collections::BTreeMap, path::PathBuf};
 
-/// How often, how hard.
+/// Options of `chaos bench baselines`.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct PeersOptions {
-    /// Where `make bench-peers` has put the peers: `bin/etcd`, `bin/load`, `bullmq/`.
+pub(crate) struct BaselinesOptions {
+    /// Where `make bench-peers` installed the baselines: `bin/etcd`, `bin/load` and `bullmq/`.
     #[arg(long, default_value = "out/peers")]
     peers: PathBuf,
-    /// Rounds; the figures are medians over them.
+    /// Number of rounds. Results are medians over them.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]
     rounds: u64,
-    /// Measured time of each run; two seconds before it are not counted.
+    /// Seconds to measure each run, after 2 s of warm-up.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
-    /// Shards of ours.
+    /// Shards of the Rushroom cluster.
     #[arg(long, default_value_t = 16)]
     shards: u32,
-    /// Bytes of a put and of a job; if absent, what a bid takes in our log.
+    /// Payload of a put or job in bytes. Defaults to the size of a bid in the log.
     #[arg(long)]
     payload: Option<usize>,
-    /// Where servers keep their data: the disk that is measured. If absent, the folder for temporary files.
+    /// Data directory, on the disk to measure. Defaults to the temporary directory.
     #[arg(long)]
     dir: Option<PathBuf>,
-    /// Only these: `ours`, `ours_one`, `etcd`, `etcd_each`, `bullmq`, as in `--only etcd,ours`.
+    /// Run only these of `ours`, `ours_one`, `etcd`, `etcd_each` and `bullmq`, as in `--only etcd,ours`.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
 }
 
-/// Connections that etcd's clients share, as its own benchmark tool lets them.
-const SHARED: usize = 8;
+/// Connections that etcd's clients share, as in etcd's own benchmark tool.
+const SHARED_CONNECTIONS: usize = 8;
 
-/// Who runs with how many clients; ours at every size that a peer has. `ours_one` has one shard, as etcd has one Raft group;
-/// in `etcd_each` each client has a connection of its own, as each of ours has (two of them, in fact).
+/// Each system with its client counts. `ours` runs at every count that another system uses.
 const RUNS: [(&str, &[usize]); 5] = [
     ("ours", &[64, 256, 1024]),
     ("ours_one", &[256, 1024]),
@@ -69,9 +70,8 @@ const RUNS: [(&str, &[usize]); 5] = [
     ("bullmq", &[64, 256]),
 ];
 
-/// Name, whose, over whose, clients. The first five set us beside each peer as it is meant to be run; four of them have an
-/// aim: etcd's at 256 and 1,024, and both of the queue's. The other six are closer to like beside like:
-/// a connection for every client (`etcd_each`), one Raft group each (`ours_one`), and both.
+/// (key, numerator, denominator, clients). The first five compare with each baseline in its intended configuration. The
+/// other six are closer to like for like: a connection per client (`etcd_each`), one Raft group (`ours_one`), or both.
 const RATIOS: [(&str, &str, &str, usize); 11] = [
     ("ratio_etcd_64", "ours", "etcd", 64),
     ("ratio_etcd_256", "ours", "etcd", 256),
@@ -86,11 +86,11 @@ const RATIOS: [(&str, &str, &str, usize); 11] = [
     ("ratio_one_etcd_each_1024", "ours_one", "etcd_each", 1024),
 ];
 
-/// What else a machine may do, percent of all cores, for its figures to be worth comparing. A chain of small steps (the
-/// queue's) suffers from others far more than a batch does: on a busy machine the ratios flatter us.
-const QUIET_PERCENT: f64 = 15.0;
+/// Highest background load, as a percentage of all cores, for a valid comparison. Contention hurts the job queue's many
+/// small steps far more than our batches, so a busy machine inflates the ratios.
+const MAX_BACKGROUND_PERCENT: f64 = 15.0;
 
-/// One run.
+/// The result of one run.
 #[derive(Clone, Copy, Debug)]
 struct Run {
     per_s: f64,
@@ -98,27 +98,27 @@ struct Run {
     p99_ms: f64,
     cpu_us_per_op: f64,
     client_cpu_us_per_op: f64,
-    /// Percent of the machine that something else used: before, during.
+    /// Background load before and during the run, as a percentage of the machine.
     others: [f64; 2],
 }
 
-/// Runs it; the figures as JSON.
-pub(crate) async fn peers(options: &PeersOptions) -> Result<Value> {
+/// Runs the benchmark and returns its results as JSON.
+pub(crate) async fn baselines(options: &BaselinesOptions) -> Result<Value> {
     let tools = Tools::find(&options.peers)?;
     let payload = options.payload.unwrap_or_else(bid_bytes);
     ensure!(payload > 0, "payload must be at least 1");
     let wanted = |name: &str| options.only.is_empty() || options.only.iter().any(|only| only == name);
     ensure!(
         RUNS.iter().any(|(name, _)| wanted(name)),
-        "nothing of {:?} is known",
+        "--only names no known system: {:?}",
         options.only
     );
     let mut runs: BTreeMap<(&str, usize), Vec<Run>> = BTreeMap::new();
-    let sizes = sizes();
+    let client_counts = client_counts();
     for round in 1..=options.rounds {
-        for clients in &sizes {
+        for clients in &client_counts {
             for (name, _) in RUNS.iter().filter(|(name, at)| wanted(name) && at.contains(clients)) {
-                let run = one(name, *clients, payload, options, &tools).await;
+                let run = run_once(name, *clients, payload, options, &tools).await;
                 let run = run.with_context(|| format!("{name} with {clients} clients"))?;
                 tracing::info!(round, clients, ?run, "{name}");
                 runs.entry((*name, *clients)).or_default().push(run);
@@ -128,15 +128,21 @@ pub(crate) async fn peers(options: &PeersOptions) -> Result<Value> {
     Ok(figures(options, payload, &tools, &runs))
 }
 
-/// All numbers of clients, each once.
-fn sizes() -> Vec<usize> {
-    let mut sizes: Vec<usize> = RUNS.iter().flat_map(|(_, at)| at.iter().copied()).collect();
-    sizes.sort_unstable();
-    sizes.dedup();
-    sizes
+/// All distinct client counts, ascending.
+fn client_counts() -> Vec<usize> {
+    let mut client_counts: Vec<usize> = RUNS.iter().flat_map(|(_, at)| at.iter().copied()).collect();
+    client_counts.sort_unstable();
+    client_counts.dedup();
+    client_counts
 }
 
-async fn one(name: &str, clients: usize, payload: usize, options: &PeersOptions, tools: &Tools) -> Result<Run> {
+async fn run_once(
+    name: &str,
+    clients: usize,
+    payload: usize,
+    options: &BaselinesOptions,
+    tools: &Tools,
+) -> Result<Run> {
     let before = resource_usage::busy_percent().await?;
     let dir = match &options.dir {
         Some(dir) => tempfile::tempdir_in(dir),
@@ -144,7 +150,7 @@ async fn one(name: &str, clients: usize, payload: usize, options: &PeersOptions,
     }?;
     match name {
         "etcd" | "etcd_each" => {
-            let connections = if name == "etcd" { SHARED } else { clients };
+            let connections = if name == "etcd" { SHARED_CONNECTIONS } else { clients };
             let etcd = Etcd::start(tools, dir.path(), connections).await?;
             load(&etcd, clients, payload, options.seconds, before).await
         }
@@ -163,7 +169,7 @@ async fn one(name: &str, clients: usize, payload: usize, options: &PeersOptions,
             };
             let figures = bids(&options).await?;
             for name in ["refused", "unknown"] {
-                ensure!(figures[name] == 0, "bids without acceptance: {figures}");
+                ensure!(figures[name] == 0, "some bids were not accepted: {figures}");
             }
             let at = |name: &str| number(&figures, name);
             Ok(Run {
@@ -178,12 +184,12 @@ async fn one(name: &str, clients: usize, payload: usize, options: &PeersOptions,
     }
 }
 
-/// Runs a peer's own load program against it.
-async fn load(peer: &impl Peer, clients: usize, payload: usize, seconds: u64, before: f64) -> Result<Run> {
-    let (figures, spent) = servers::load(peer, clients, payload, seconds).await?;
+/// Runs a baseline's own load generator against it.
+async fn load(baseline: &impl Baseline, clients: usize, payload: usize, seconds: u64, before: f64) -> Result<Run> {
+    let (figures, spent) = servers::load(baseline, clients, payload, seconds).await?;
     let ops = number(&figures, "ops")?;
     Ok(Run {
-        per_s: number(&figures, peer.rate())?,
+        per_s: number(&figures, baseline.rate())?,
         p50_ms: number(&figures, "p50_ms")?,
         p99_ms: number(&figures, "p99_ms")?,
         cpu_us_per_op: spent.groups[0] * 1e6 / ops,
@@ -198,13 +204,18 @@ fn number(figures: &Value, name: &str) -> Result<f64> {
         .with_context(|| format!("no number `{name}` in {figures}"))
 }
 
-/// The line: absolute figures of every run's median, and the ratios.
-fn figures(options: &PeersOptions, payload: usize, tools: &Tools, runs: &BTreeMap<(&str, usize), Vec<Run>>) -> Value {
+/// The median results of each configuration, and the ratios.
+fn figures(
+    options: &BaselinesOptions,
+    payload: usize,
+    tools: &Tools,
+    runs: &BTreeMap<(&str, usize), Vec<Run>>,
+) -> Value {
     let mut out = Map::new();
     out.insert("bench".into(), "peers".into());
     for (name, own, against, clients) in RATIOS {
         if let (Some(ours), Some(theirs)) = (runs.get(&(own, clients)), runs.get(&(against, clients))) {
-            let ratio = middle(ours, |run| run.per_s) / middle(theirs, |run| run.per_s);
+            let ratio = median_of(ours, |run| run.per_s) / median_of(theirs, |run| run.per_s);
             out.insert(name.into(), ((ratio * 100.0).round() / 100.0).into());
         }
     }
@@ -213,7 +224,7 @@ fn figures(options: &PeersOptions, payload: usize, tools: &Tools, runs: &BTreeMa
         let mut put = |what: &str, of: fn(&Run) -> f64| {
             out.insert(
                 format!("{name}_{clients}_{what}"),
-                resource_usage::round1(middle(all, of)).into(),
+                resource_usage::round1(median_of(all, of)).into(),
             );
         };
         put("per_s", |run| run.per_s);
@@ -230,7 +241,7 @@ fn figures(options: &PeersOptions, payload: usize, tools: &Tools, runs: &BTreeMa
         ("shards", options.shards.into()),
         ("payload", payload.into()),
         ("others_percent_max", others.into()),
-        ("quiet", (others <= QUIET_PERCENT).into()),
+        ("quiet", (others <= MAX_BACKGROUND_PERCENT).into()),
         ("etcd", tools.etcd_version.clone().into()),
         ("redis", tools.redis_version.clone().into()),
     ] {
@@ -239,12 +250,11 @@ fn figures(options: &PeersOptions, payload: usize, tools: &Tools, runs: &BTreeMa
     Value::Object(out)
 }
 
-/// The middle one of some runs.
-fn middle(runs: &[Run], of: impl Fn(&Run) -> f64) -> f64 {
+fn median_of(runs: &[Run], of: impl Fn(&Run) -> f64) -> f64 {
     median(runs.iter().map(of)).unwrap_or(f64::NAN)
 }
 
-/// What one bid of `chaos bench bids` takes in a log entry: the peers store as much.
+/// The encoded size of one bid of `chaos bench bids` in a log entry.
 fn bid_bytes() -> usize {
     let command = v1::Command {
         auction: "bench-256".into(),
@@ -285,7 +295,7 @@ mod tests {
 
     #[test]
     fn ratios_are_of_medians_and_only_of_what_ran() {
-        let options = PeersOptions {
+        let options = BaselinesOptions {
             peers: PathBuf::new(),
             rounds: 3,
             seconds: 8,
@@ -318,13 +328,13 @@ mod tests {
     }
 
     #[test]
-    fn every_run_of_a_peer_has_one_of_ours() {
+    fn ours_runs_at_every_client_count() {
         let ours = RUNS.iter().find(|(name, _)| *name == "ours").unwrap().1;
-        assert!(sizes().iter().all(|size| ours.contains(size)));
+        assert!(client_counts().iter().all(|size| ours.contains(size)));
     }
 
     #[test]
-    fn a_bid_is_as_large_as_its_parts() {
+    fn the_payload_has_a_plausible_size() {
         assert!((60..200).contains(&bid_bytes()), "{}", bid_bytes());
     }
 }

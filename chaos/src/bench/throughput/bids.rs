@@ -1,11 +1,12 @@
-//! Durable bids a second: real processes, real sockets, each accepted bid fsynced by a majority before its verdict.
+//! Durable bids per second, over real processes and sockets. A majority fsyncs each accepted bid before its verdict.
 //!
-//! A client is a pair of people on two sockets with an auction of their own, one bid under way: `clients` bids are in
-//! flight, spread over all shards and edges. Harness and cluster share the machine, and its cores: so the figures come
-//! with the CPU that the nodes used per accepted bid, with the clients' own, and with what others used meanwhile.
+//! The load is closed-loop, so latencies are those at the rate that the clients reach. A client is a pair of bidders on
+//! two sockets, with its own auction and one bid in flight. Clients are spread over all shards and edges. They share
+//! the machine with the cluster, so the results include node and client CPU time per accepted bid, and the background
+//! load.
 
 use crate::{
-    bench::{Pair, SETUP, fresh_in, open},
+    bench::{BidderPair, SETUP_CONCURRENCY, open_auction, start_cluster_in},
     harness::resource_usage,
 };
 use anyhow::{Result, ensure};
@@ -18,46 +19,46 @@ use std::{
 };
 use tokio::task::JoinSet;
 
-/// How hard.
+/// Options of `chaos bench bids`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct BidsOptions {
-    /// Pairs of people, each pair with one bid under way.
+    /// Pairs of bidders, each with one bid in flight.
     #[arg(long, default_value_t = 256)]
     pub(super) clients: usize,
-    /// Measured time; two seconds before it are not counted.
+    /// Seconds to measure, after a short warm-up.
     #[arg(long, default_value_t = 10)]
     pub(super) seconds: u64,
-    /// Shards of the cluster.
+    /// Number of shards.
     #[arg(long, default_value_t = 16)]
     pub(super) shards: u32,
-    /// Where the nodes keep their data: the disk that is measured. If absent, the folder for temporary files.
+    /// Data directory, on the disk to measure. Defaults to the temporary directory.
     #[arg(long)]
     pub(super) dir: Option<PathBuf>,
 }
 
-const WARM: Duration = Duration::from_secs(2);
+const WARM_UP: Duration = Duration::from_secs(2);
 
-/// What one client counted.
+/// One client's results. `accepted` holds latencies in microseconds.
 struct Counts {
     accepted: Histogram<u64>,
     refused: u64,
     unknown: u64,
 }
 
-/// Runs it; the figures as JSON.
+/// Runs the benchmark and returns its results as JSON.
 pub(crate) async fn bids(options: &BidsOptions) -> Result<serde_json::Value> {
     ensure!(
         options.clients > 0 && options.seconds > 0,
         "clients and seconds must be at least 1"
     );
-    let (dir, cluster, api) = fresh_in(options.dir.as_deref(), options.shards).await?;
+    let (dir, cluster, api) = start_cluster_in(options.dir.as_deref(), options.shards).await?;
     tracing::info!(clients = options.clients, "opening auctions, signing in");
     let pairs = pairs(&api, options).await?;
-    let from = Instant::now() + WARM;
+    let from = Instant::now() + WARM_UP;
     let until = from + Duration::from_secs(options.seconds);
     let mut tasks = JoinSet::new();
     for pair in pairs {
-        tasks.spawn(one(pair, from, until));
+        tasks.spawn(run_client(pair, from, until));
     }
     let (nodes, me) = (cluster.pids(), [std::process::id()]);
     let groups: [&[u32]; 2] = [&nodes, &me];
@@ -81,8 +82,8 @@ pub(crate) async fn bids(options: &BidsOptions) -> Result<serde_json::Value> {
     Ok(figures(options, &all, &spent))
 }
 
-/// The line: what all clients counted, and what it cost the nodes (first group) and the clients (second).
-fn figures(options: &BidsOptions, all: &Counts, spent: &resource_usage::Spent) -> serde_json::Value {
+/// The results as JSON. The groups of `spent` are the nodes and the clients.
+fn figures(options: &BidsOptions, all: &Counts, spent: &resource_usage::CpuTime) -> serde_json::Value {
     let latency = &all.accepted;
     let ms = |quantile| latency.value_at_quantile(quantile) as f64 / 1e3;
     let cpu_us = |group: usize| (spent.groups[group] * 1e7 / latency.len().max(1) as f64).round() / 10.0;
@@ -95,24 +96,24 @@ fn figures(options: &BidsOptions, all: &Counts, spent: &resource_usage::Spent) -
     })
 }
 
-async fn pairs(api: &Api, options: &BidsOptions) -> Result<Vec<Pair>> {
-    // A seller each: one person who opens hundreds of auctions at once is, rightly, told to slow down.
+async fn pairs(api: &Api, options: &BidsOptions) -> Result<Vec<BidderPair>> {
+    // Each auction has its own seller, to stay under the per-user rate limit.
     let one = |n: usize| {
         let id = format!("bench-{n}");
         async move {
             let seller = api.with_token(&api.guest(&format!("s{n}"), Role::Seller).await?.token);
-            open(&seller, &id, options.seconds).await?;
-            Pair::new(api, id, n).await
+            open_auction(&seller, &id, options.seconds).await?;
+            BidderPair::new(api, id, n).await
         }
     };
     futures_util::stream::iter(0..options.clients)
         .map(one)
-        .buffer_unordered(SETUP)
+        .buffer_unordered(SETUP_CONCURRENCY)
         .try_collect()
         .await
 }
 
-async fn one(mut pair: Pair, from: Instant, until: Instant) -> Result<Counts> {
+async fn run_client(mut pair: BidderPair, from: Instant, until: Instant) -> Result<Counts> {
     let mut counts = Counts {
         accepted: Histogram::new(3)?,
         refused: 0,
@@ -140,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_line_has_the_keys_that_it_is_read_by() {
+    fn the_output_has_the_keys_that_other_benchmarks_read() {
         let options = BidsOptions {
             clients: 2,
             seconds: 2,
@@ -156,7 +157,7 @@ mod tests {
             refused: 1,
             unknown: 0,
         };
-        let spent = resource_usage::Spent {
+        let spent = resource_usage::CpuTime {
             groups: vec![4.0, 8.0],
             seconds: 2.0,
             others: 0.0,

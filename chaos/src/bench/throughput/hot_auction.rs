@@ -1,113 +1,112 @@
-//! Thousands of bidders on one auction: does its shard still close in time, and do its neighbours still get their answers?
+//! Thousands of bidders on one hot auction. Measures whether other auctions of its shard still close on time and still
+//! get fast responses.
 //!
 //! ```text
-//!                          .--> load 1 --.
-//!   here --- share, go ----+--> load 2 --+--> three edges --> the storm's auction --.
-//!     |                    '--> load 3 --'                                          +-- one shard
-//!     |---- neighbours: pairs that overbid each other, as in a quiet house --------.|
-//!     '---- closers: small auctions, one of which closes every moment, watched ----'
+//!                             .--> load 1 --.
+//!   harness --- config, go ---+--> load 2 --+--> three edges --> the hot auction --.
+//!     |                       '--> load 3 --'                                      +-- one shard
+//!     |---- neighbours: pairs that outbid each other at a low rate ----------------|
+//!     '---- close probes: short auctions, one of which closes every 200 ms --------'
 //! ```
 //!
-//! Twice the same: a quiet phase without the crowd, then the storm. In both the neighbours' answers are timed, each close
-//! is held against its deadline as far as acknowledgements tell the shard's clock (`mapping`), and every sign of a committed
-//! entry (an answer, an event) is noted: the longest time without one is at least as long as the longest between two
-//! entries, beats among them.
+//! A baseline phase without the load is followed by one with it. Each phase times the neighbours' bids, and compares
+//! each close with its deadline (see `clock_offset`). It also records every response and event. The longest gap between
+//! those is an upper bound on the gap between committed entries, tick entries included.
 //!
-//! Where the load shares its cores with the servers, it is the machine that is measured, too: so the CPU of both is told, and
-//! `--load-nice` lets the load give way. That changes what is offered, not what is promised: then lateness is the cluster's.
+//! The load shares its cores with the servers, so the CPU use of both is reported. `--load-nice` lowers the load's
+//! priority. That reduces the offered load, but any remaining lateness is then the cluster's own.
 
 mod clock_offset;
 pub(in crate::bench) mod load;
 mod shard;
 
 use crate::{
-    bench::{fresh, open},
+    bench::{open_auction, start_cluster},
     harness::{
-        process::{Talker, tied},
-        resource_usage::{Usage, round1},
+        process::{LineProcess, supervised_command},
+        resource_usage::{CpuSnapshot, round1},
     },
 };
 use anyhow::{Result, ensure};
 use client::{Api, Role};
 use hdrhistogram::Histogram;
-use load::{Counted, Share};
+use load::{LoadConfig, LoadResults};
 use serde_json::{Value, json};
-use shard::{Found, Shard};
+use shard::{PhaseResults, ShardProbe};
 use std::{collections::BTreeMap, process::Stdio, time::Duration};
 
-/// How large, how hard.
+/// Options of `chaos bench hot-auction`.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct StormOptions {
-    /// On one auction, each on a socket of its own, spread over three edges.
+pub(crate) struct HotAuctionOptions {
+    /// Bidders on the hot auction, each with its own socket, spread over three edges.
     #[arg(long, default_value_t = 2_000, value_parser = clap::value_parser!(u64).range(3..))]
     bidders: u64,
-    /// Load processes: one may open about 20,000 files.
+    /// Load processes. Each can open about 20,000 files.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=64))]
     processes: u64,
-    /// Bids of one socket that are under way at a time, at most.
+    /// Maximum bids in flight per socket.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=256))]
     in_flight: u64,
-    /// Share of bids that can't win.
+    /// Percentage of bids that are too low to win.
     #[arg(long, default_value_t = 95, value_parser = clap::value_parser!(u64).range(0..=100))]
     hopeless_percent: u64,
-    /// A bidder's wait between an answer and the next bid, on average; 0: none.
+    /// Mean think time between a response and the next bid. 0 disables it.
     #[arg(long, default_value_t = 1_000)]
     think_ms: u64,
-    /// Bidders who follow the auction too; the others get verdicts only.
+    /// Bidders that also subscribe to the auction's events.
     #[arg(long, default_value_t = 300)]
     watching: u64,
-    /// How much the load processes give way to the cluster and to those who measure, as if they were on other machines.
+    /// Nice value of the load processes, to approximate running them on other machines.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=19))]
     load_nice: u64,
-    /// Measured time of each phase.
+    /// Seconds to measure each phase.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
-    /// Shards of the cluster.
+    /// Number of shards.
     #[arg(long, default_value_t = 16)]
     shards: u32,
 }
 
 const AUCTION: &str = "storm";
-/// The crowd bids for this long before it is measured.
-const WARM: Duration = Duration::from_secs(2);
-/// A load process has this long to sign its share in.
-const READY: Duration = Duration::from_secs(300);
-/// A load process has this long for its last answers.
-const LAST: Duration = Duration::from_secs(60);
+const WARM_UP: Duration = Duration::from_secs(2);
+/// Timeout for a load process to sign in and connect its bidders.
+const READY_TIMEOUT: Duration = Duration::from_secs(300);
+/// Timeout for a load process to report its results.
+const RESULT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Runs it; the figures as JSON.
-pub(crate) async fn storm(options: &StormOptions) -> Result<Value> {
-    let (dir, cluster, api) = fresh(options.shards).await?;
+/// Runs the benchmark and returns its results as JSON.
+pub(crate) async fn hot_auction(options: &HotAuctionOptions) -> Result<Value> {
+    let (dir, cluster, api) = start_cluster(options.shards).await?;
     let seller = api.with_token(&api.guest("seller", Role::Seller).await?.token);
-    let id = open(&seller, AUCTION, options.seconds * 2 + 600).await?;
+    let id = open_auction(&seller, AUCTION, options.seconds * 2 + 600).await?;
     let phase = Duration::from_secs(options.seconds);
-    let mut shard = Shard::open(&api, id, options.shards, phase).await?;
-    tracing::info!(shard = id, "quiet phase");
-    let quiet = shard.phase(phase).await?;
+    let mut shard = ShardProbe::open(&api, id, options.shards, phase).await?;
+    tracing::info!(shard = id, "baseline phase");
+    let baseline = shard.phase(phase).await?;
     let mut loads = start(options, &api).await?;
-    tracing::info!(bidders = options.bidders, "the crowd is there");
+    tracing::info!(bidders = options.bidders, "all bidders are connected");
     let (nodes, me) = (cluster.pids(), [std::process::id()]);
-    let crowd: Vec<u32> = loads.iter().map(Talker::pid).collect::<Result<_>>()?;
-    let groups: [&[u32]; 3] = [&nodes, &crowd, &me];
+    let load_pids: Vec<u32> = loads.iter().map(LineProcess::pid).collect::<Result<_>>()?;
+    let groups: [&[u32]; 3] = [&nodes, &load_pids, &me];
     for load in &mut loads {
-        load.say("go").await?;
+        load.send("go").await?;
     }
     let measured = async {
-        tokio::time::sleep(WARM).await;
-        let before = Usage::now(&groups)?;
+        tokio::time::sleep(WARM_UP).await;
+        let before = CpuSnapshot::now(&groups)?;
         tokio::time::sleep(phase).await;
         before.since(&groups)
     };
-    let (stormy, spent) = tokio::try_join!(shard.phase(phase), measured)?;
+    let (loaded, spent) = tokio::try_join!(shard.phase(phase), measured)?;
     let mut counted = Vec::new();
     for load in &mut loads {
-        counted.push(serde_json::from_str(&load.line(LAST).await?)?);
+        counted.push(serde_json::from_str(&load.line(RESULT_TIMEOUT).await?)?);
     }
-    let held = shard.held(&api).await?;
+    let stalled_ms = shard.stalled_ms(&api).await?;
     let panics = cluster.panics();
     ensure!(panics.is_empty(), "a node panicked: {panics:?}");
     drop((cluster, dir));
-    let mut figures = crowd_figures(options, &counted, held)?;
+    let mut figures = load_figures(options, &counted, stalled_ms)?;
     for (name, value) in [
         ("server_cpu_cores", spent.groups[0] / spent.seconds),
         ("client_cpu_cores", (spent.groups[1] + spent.groups[2]) / spent.seconds),
@@ -115,17 +114,17 @@ pub(crate) async fn storm(options: &StormOptions) -> Result<Value> {
         figures[name] = ((value * 100.0).round() / 100.0).into();
     }
     figures["others_percent"] = spent.others_percent().into();
-    shard_figures(&mut figures, &quiet, &stormy);
+    shard_figures(&mut figures, &baseline, &loaded);
     Ok(figures)
 }
 
-/// Starts the load processes, each with its share, and waits until all of the crowd is connected.
-async fn start(options: &StormOptions, api: &Api) -> Result<Vec<Talker>> {
+/// Starts the load processes and waits until all their bidders are connected.
+async fn start(options: &HotAuctionOptions, api: &Api) -> Result<Vec<LineProcess>> {
     let me = std::env::current_exe()?;
     let mut loads = Vec::new();
     for n in 0..options.processes {
         let part = |of: u64| (of * (n + 1) / options.processes - of * n / options.processes) as usize;
-        let share = Share {
+        let config = LoadConfig {
             nodes: api.nodes().to_vec(),
             auction: AUCTION.into(),
             first: (options.bidders * n / options.processes) as usize,
@@ -134,24 +133,24 @@ async fn start(options: &StormOptions, api: &Api) -> Result<Vec<Talker>> {
             in_flight: options.in_flight as usize,
             hopeless_percent: options.hopeless_percent,
             think_ms: options.think_ms,
-            warm_ms: WARM.as_millis() as u64,
+            warm_ms: WARM_UP.as_millis() as u64,
             measure_ms: options.seconds * 1_000,
         };
-        let mut command = tied("nice");
+        let mut command = supervised_command("nice");
         command.args(["-n", &options.load_nice.to_string()]).arg(&me);
         command.args(["bench", "storm-load"]).stdin(Stdio::piped());
-        let mut load = Talker::start(command)?;
-        load.say(&serde_json::to_string(&share)?).await?;
+        let mut load = LineProcess::start(command)?;
+        load.send(&serde_json::to_string(&config)?).await?;
         loads.push(load);
     }
     for load in &mut loads {
-        load.expect("ready", READY).await?;
+        load.expect("ready", READY_TIMEOUT).await?;
     }
     Ok(loads)
 }
 
-/// What the crowd was answered.
-fn crowd_figures(options: &StormOptions, counted: &[Counted], held_ms: u64) -> Result<Value> {
+/// The combined results of the load processes.
+fn load_figures(options: &HotAuctionOptions, counted: &[LoadResults], stalled_ms: u64) -> Result<Value> {
     let mut latency = Histogram::<u64>::new(3)?;
     let mut outcomes: BTreeMap<&str, u64> = BTreeMap::new();
     for one in counted {
@@ -168,7 +167,7 @@ fn crowd_figures(options: &StormOptions, counted: &[Counted], held_ms: u64) -> R
         "bench": "storm", "answered_per_s": per_s(latency.len()),
         "answer_p50_ms": ms(0.5), "answer_p99_ms": ms(0.99), "answer_max_ms": ms(1.0),
         "events_seen_per_s": per_s(counted.iter().map(|one| one.events).sum()),
-        "held_ms": held_ms, "bidders": options.bidders, "processes": options.processes,
+        "held_ms": stalled_ms, "bidders": options.bidders, "processes": options.processes,
         "in_flight": options.in_flight, "hopeless_percent": options.hopeless_percent, "think_ms": options.think_ms, "load_nice": options.load_nice,
         "watching": options.watching, "seconds": options.seconds, "shards": options.shards,
     });
@@ -178,9 +177,9 @@ fn crowd_figures(options: &StormOptions, counted: &[Counted], held_ms: u64) -> R
     Ok(figures)
 }
 
-/// What the shard's other auctions felt, in both phases.
-fn shard_figures(figures: &mut Value, quiet: &Found, stormy: &Found) {
-    for (name, phase) in [("quiet_", quiet), ("", stormy)] {
+/// Adds the results for the shard's other auctions, in both phases.
+fn shard_figures(figures: &mut Value, baseline: &PhaseResults, loaded: &PhaseResults) {
+    for (name, phase) in [("quiet_", baseline), ("", loaded)] {
         let bids = &phase.bids;
         let mut put = |what: &str, value: Value| figures[format!("{name}{what}")] = value;
         put("other_p50_ms", (bids.value_at_quantile(0.5) as f64 / 1e3).into());
@@ -198,11 +197,11 @@ fn shard_figures(figures: &mut Value, quiet: &Found, stormy: &Found) {
             put(&format!("entry_gap_ms_{what}"), rank(&phase.gaps, quantile).into());
         }
     }
-    let p99 = |phase: &Found| phase.bids.value_at_quantile(0.99) as f64;
-    figures["other_p99_ratio"] = ((p99(stormy) / p99(quiet).max(1.0) * 100.0).round() / 100.0).into();
+    let p99 = |phase: &PhaseResults| phase.bids.value_at_quantile(0.99) as f64;
+    figures["other_p99_ratio"] = ((p99(loaded) / p99(baseline).max(1.0) * 100.0).round() / 100.0).into();
 }
 
-/// The value at a quantile of few: a value that was seen, the larger one between two.
+/// A quantile of a few values, rounding the rank up.
 fn rank(values: &[f64], quantile: f64) -> Option<f64> {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
@@ -241,8 +240,8 @@ mod tests {
     }
 
     #[test]
-    fn what_the_processes_counted_is_added_up() {
-        let options = StormOptions {
+    fn results_of_load_processes_are_summed() {
+        let options = HotAuctionOptions {
             bidders: 2,
             processes: 2,
             load_nice: 0,
@@ -253,12 +252,12 @@ mod tests {
             seconds: 2,
             shards: 1,
         };
-        let one = |low: u64| Counted {
+        let one = |low: u64| LoadResults {
             outcomes: BTreeMap::from([("low".to_owned(), low), ("accepted".to_owned(), 1)]),
             micros: vec![(1_000, low), (9_000, 1)],
             events: 4,
         };
-        let figures = crowd_figures(&options, &[one(10), one(20)], 7).unwrap();
+        let figures = load_figures(&options, &[one(10), one(20)], 7).unwrap();
         assert_eq!(figures["answered_per_s"], 16.0, "{figures}");
         assert_eq!(figures["low_per_s"], 15.0);
         assert_eq!(figures["accepted_per_s"], 1.0);
@@ -267,11 +266,11 @@ mod tests {
     }
 
     #[test]
-    fn the_line_tells_how_late_closes_were() {
+    fn the_output_reports_close_lateness() {
         let found = |late: &[f64]| {
             let mut bids = Histogram::<u64>::new(3).unwrap();
             bids.record(1_000).unwrap();
-            Found {
+            PhaseResults {
                 bids,
                 failed: 0,
                 late: late.to_vec(),

@@ -1,7 +1,8 @@
-//! How many commands the pure core applies on one core: a realistic mix, packed as the proposer packs.
+//! Single-core throughput of the auction state machine, without disk or network.
 //!
-//! 300 live auctions; of 20 commands 12 are bids that lead, 4 are too low, 2 come from who leads already, 1 repeats an id,
-//! 1 is about an auction that doesn't exist. Entries carry 64 commands. Made beforehand; only `apply` is timed.
+//! There are 300 live auctions. Of every 20 commands, 12 are leading bids, 4 are too low, 2 come from the current
+//! leader, 1 repeats an id and 1 names an unknown auction. Entries carry 64 commands, as the proposer batches them.
+//! They are built in advance, and only `apply` is timed.
 
 use anyhow::{Context as _, Result, ensure};
 use auction::{
@@ -15,10 +16,10 @@ const AUCTIONS: u64 = 300;
 const BIDDERS: u64 = 2_000;
 const BATCH: usize = 64;
 
-/// Applies `commands` commands; the figures as JSON.
-pub(crate) fn core(commands: usize, seed: u64) -> Result<serde_json::Value> {
+/// Applies `commands` commands and returns the results as JSON.
+pub(crate) fn state_machine(commands: usize, seed: u64) -> Result<serde_json::Value> {
     let mut shard = Shard::new(Limits::default());
-    let mut log = Log { n: 0, at: 0 };
+    let mut log = EntryBuilder { n: 0, at: 0 };
     shard.apply(&log.entry(Vec::new()));
     let auctions: Vec<Id> = (0..AUCTIONS).map(|n| id(&format!("lot-{n}"))).collect::<Result<_>>()?;
     for auction in &auctions {
@@ -48,7 +49,7 @@ pub(crate) fn core(commands: usize, seed: u64) -> Result<serde_json::Value> {
     let seconds = began.elapsed().as_secs_f64();
     ensure!(
         accepted + refused == commands as u64,
-        "{} of {commands} were judged",
+        "only {} of {commands} commands got a verdict",
         accepted + refused
     );
     Ok(serde_json::json!({
@@ -57,13 +58,13 @@ pub(crate) fn core(commands: usize, seed: u64) -> Result<serde_json::Value> {
     }))
 }
 
-/// Where the log stands.
-struct Log {
+/// Builds consecutive log entries, 1 ms apart.
+struct EntryBuilder {
     n: u64,
     at: u64,
 }
 
-impl Log {
+impl EntryBuilder {
     fn entry(&mut self, commands: Vec<Command>) -> Entry {
         self.at += 1;
         let (n, at) = (self.n, Stamp(self.at));
@@ -82,18 +83,18 @@ impl Log {
     }
 }
 
-fn workload(commands: usize, seed: u64, auctions: &[Id], log: &mut Log) -> Result<Vec<Entry>> {
-    let mut dice = Dice::new(seed);
+fn workload(commands: usize, seed: u64, auctions: &[Id], log: &mut EntryBuilder) -> Result<Vec<Entry>> {
+    let mut rng = Dice::new(seed);
     let bidders: Vec<Id> = (0..BIDDERS)
         .map(|n| id(&format!("bidder-{n}")))
         .collect::<Result<_>>()?;
-    // (price, leader, the newest accepted bid's id and amount) as the mix expects them.
+    // The expected state of each auction: (price, leader, (id, amount) of the latest accepted bid).
     let mut state = vec![(1_000u64, usize::MAX, (0u64, 0u64)); auctions.len()];
     let (mut entries, mut batch) = (Vec::new(), Vec::with_capacity(BATCH));
     for n in 0..commands as u64 {
-        let a = dice.below(AUCTIONS) as usize;
+        let a = rng.below(AUCTIONS) as usize;
         let (price, leader, newest) = state[a];
-        let other = (leader.wrapping_add(1 + dice.below(BIDDERS - 1) as usize)) % bidders.len();
+        let other = (leader.wrapping_add(1 + rng.below(BIDDERS - 1) as usize)) % bidders.len();
         let bid = |who: usize, n: u64, amount: u64| -> Result<Command> {
             command(
                 &auctions[a],
@@ -102,7 +103,7 @@ fn workload(commands: usize, seed: u64, auctions: &[Id], log: &mut Log) -> Resul
                 Action::Bid { amount },
             )
         };
-        let made = match dice.below(20) {
+        let made = match rng.below(20) {
             0..4 if leader != usize::MAX => bid(other, n, price)?,
             4..6 if leader != usize::MAX => bid(leader, n, price + 10)?,
             6 if leader != usize::MAX => bid(leader, newest.0, newest.1)?,
@@ -130,7 +131,7 @@ fn workload(commands: usize, seed: u64, auctions: &[Id], log: &mut Log) -> Resul
 }
 
 fn id(text: &str) -> Result<Id> {
-    Id::parse(text).context("an id")
+    Id::parse(text).context("invalid id")
 }
 
 fn command(auction: &Id, actor: &str, key: &str, action: Action) -> Result<Command> {
@@ -152,7 +153,7 @@ fn definition() -> Result<Definition> {
         floor_ms: 10_000,
     };
     let terms = Terms {
-        currency: Currency::parse("KRW").context("a currency")?,
+        currency: Currency::parse("KRW").context("invalid currency")?,
         start_price: 1_000,
         increments: vec![(0, 10)],
         reserve: None,
@@ -180,10 +181,10 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     #[test]
-    fn the_mix_is_what_it_says() {
-        let figures = super::core(4_000, 1).unwrap();
+    fn the_workload_has_the_documented_mix() {
+        let figures = super::state_machine(4_000, 1).unwrap();
         let accepted = figures["accepted"].as_u64().unwrap();
-        // Bids that lead and repeats of accepted ones: about 13 of 20.
+        // Leading bids and duplicates of them: about 13 of 20.
         assert!((2_400..3_000).contains(&accepted), "{figures}");
         assert_eq!(figures["clamped"], 0);
     }

@@ -1,19 +1,19 @@
-//! What a viewer of video costs: one seller, viewers by the hundred at the seller's own node.
+//! The SFU's cost per viewer: one publisher and hundreds of viewers on the same node.
 //!
 //! ```text
-//!   this process:  seller --WHIP--> node 1 (of three) --WHEP--> 200 light viewers :this process
+//!   publisher (this process) --WHIP--> node 1 of three --WHEP--> 200 light viewers (this process)
 //! ```
 //!
-//! CPU is the whole process's of node 1, whatever it is spent on (its shards, its HTTP, the seller's connection), so that
-//! nothing can hide; beside it each kind of thread is told apart, and what the node used with the seller alone. On loopback
-//! the sender pays for the way into the receiver's socket too: a node on a network pays less.
+//! CPU time is that of node 1's whole process, including shards and HTTP. It is also reported by kind of thread, and
+//! for the publisher alone. On loopback the sender also pays for delivery into the receiver's socket, so a node on a
+//! real network uses less.
 //!
-//! The seller's pictures are sent as a program sends them, each in one burst; a browser spreads them. So a picture is
-//! `viewers` times its packets for one thread at once, and how long packets stay in the node (`residence`) is the length of
-//! that work: told for what it is, and not to be compared with figures of evenly paced streams.
+//! The publisher sends each frame in one burst, whereas a browser paces it. One thread therefore forwards a frame to
+//! all viewers at once, and the time that packets spend in the node (`residence`) is the length of that work. It is not
+//! comparable with figures for paced streams.
 //!
-//! `--beside FOLDER` sets peers beside it, by turns, with the same seller and the same viewers. A peer is a media server and
-//! nothing more: it has no shards, no metrics, no recording of a group for newcomers. Its ratio is its CPU over ours.
+//! `--beside DIR` interleaves runs against other SFUs, with the same publisher and viewers. Those have no shards,
+//! metrics or GOP replay. Each ratio is that SFU's CPU time divided by ours.
 
 mod light_viewer;
 mod run;
@@ -23,37 +23,37 @@ mod viewers;
 use crate::{bench::median, harness::resource_usage};
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Map, Value};
-use servers::{PEERS, Server};
+use servers::{BASELINES, Server};
 use std::{collections::BTreeMap, net::IpAddr, path::PathBuf};
 
-/// How many, how long.
+/// Options of `chaos bench media`.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct MediaOptions {
-    /// Viewers of the one stream, at the seller's node.
+pub(crate) struct FanoutOptions {
+    /// Viewers of the stream, all at the origin.
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
     viewers: u64,
-    /// Measured time, after all have come.
+    /// Seconds to measure, after all viewers have joined.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=900))]
     seconds: u64,
-    /// Viewers that join at a time.
+    /// Viewers that join concurrently.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u64).range(1..))]
     joining: u64,
-    /// Address of the seller and the viewers; some peers take no loopback address for one.
+    /// Local address of the publisher and viewers. Some baseline SFUs reject loopback addresses.
     #[arg(long, default_value = "127.0.0.1")]
     ip: IpAddr,
-    /// Also run the peers that `make bench-media` has put here, by turns with ours.
-    #[arg(long, value_name = "FOLDER")]
+    /// Also run the baseline SFUs that `make bench-media` installed in this directory.
+    #[arg(long, value_name = "DIR")]
     beside: Option<PathBuf>,
-    /// Rounds beside peers; the figures are medians over them.
+    /// Rounds with `--beside`. Results are medians over them.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]
     rounds: u64,
-    /// Only these peers: `str0m`, `medooze`, `janus`.
+    /// Run only these baselines: `str0m`, `medooze`, `janus`.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
 }
 
-/// What is told of everybody, as medians; packets lost are summed.
-const TOLD: [&str; 7] = [
+/// Results reported as medians for every server. Lost packets are summed instead.
+const MEDIAN_KEYS: [&str; 7] = [
     "cpu_per_viewer_second",
     "us_per_packet",
     "delay_ms_p50",
@@ -63,59 +63,62 @@ const TOLD: [&str; 7] = [
     "others_percent",
 ];
 
-/// Rounds of somebody, and how many of them broke off.
+/// One server's results per round, and the number of rounds that failed.
 #[derive(Debug, Default)]
 struct Runs {
     figures: Vec<Value>,
     failed: u64,
 }
 
-/// Runs it; the figures as JSON.
-pub(crate) async fn media(options: &MediaOptions) -> Result<Value> {
-    let Some(folder) = &options.beside else {
-        return one("ours", options).await;
+/// Runs the benchmark and returns its results as JSON.
+pub(crate) async fn fanout(options: &FanoutOptions) -> Result<Value> {
+    let Some(dir) = &options.beside else {
+        return run_once("ours", options).await;
     };
     let wanted = |name: &&str| options.only.is_empty() || options.only.iter().any(|only| only == name);
-    let peers: Vec<&str> = PEERS.into_iter().filter(wanted).collect();
-    ensure!(!peers.is_empty(), "nothing of {:?} is known", options.only);
-    servers::look(folder, &peers)?;
+    let baselines: Vec<&str> = BASELINES.into_iter().filter(wanted).collect();
+    ensure!(
+        !baselines.is_empty(),
+        "--only names no known baseline: {:?}",
+        options.only
+    );
+    servers::check_installed(dir, &baselines)?;
     let mut runs: BTreeMap<&str, Runs> = BTreeMap::new();
     for round in 1..=options.rounds {
-        for name in ["ours"].into_iter().chain(peers.iter().copied()) {
-            let run = one(name, options).await;
+        for name in ["ours"].into_iter().chain(baselines.iter().copied()) {
+            let run = run_once(name, options).await;
             let runs = runs.entry(name).or_default();
             match run.with_context(|| format!("{name}, round {round}")) {
                 Ok(figures) => {
                     tracing::info!(round, %figures, "{name}");
                     runs.figures.push(figures);
                 }
-                // What a peer can't do is a finding, not the end of the others' figures.
+                // A baseline's failure is reported as a result and does not stop the other runs.
                 Err(error) if name != "ours" => {
-                    tracing::warn!(error = format!("{error:#}"), "a peer gave up");
+                    tracing::warn!(error = format!("{error:#}"), "a baseline failed");
                     runs.failed += 1;
                 }
                 Err(error) => return Err(error),
             }
         }
     }
-    Ok(beside(options, &runs))
+    Ok(comparison(options, &runs))
 }
 
-async fn one(name: &str, options: &MediaOptions) -> Result<Value> {
+async fn run_once(name: &str, options: &FanoutOptions) -> Result<Value> {
     let before = resource_usage::busy_percent().await?;
     let server = match &options.beside {
-        Some(folder) if name != "ours" => Server::peer(name, folder).await?,
+        Some(dir) if name != "ours" => Server::baseline(name, dir).await?,
         _ => Server::ours(options.seconds + options.viewers).await?,
     };
-    let figures = run::one(options, &server, before).await?;
+    let figures = run::measure(options, &server, before).await?;
     server.check()?;
     Ok(figures)
 }
 
-/// The line: ours under the names that it has alone, each peer's behind its own name, its CPU over ours, and how many of its
-/// rounds it didn't get through.
-fn beside(options: &MediaOptions, runs: &BTreeMap<&str, Runs>) -> Value {
-    let middle = |name: &str, what: &str| {
+/// Combines the rounds. Our keys have no prefix. A baseline's keys have its name, plus its CPU ratio and failed rounds.
+fn comparison(options: &FanoutOptions, runs: &BTreeMap<&str, Runs>) -> Value {
+    let median_of = |name: &str, what: &str| {
         let all = runs.get(name).into_iter().flat_map(|runs| &runs.figures);
         median(all.filter_map(|figures| figures[what].as_f64()))
     };
@@ -128,15 +131,15 @@ fn beside(options: &MediaOptions, runs: &BTreeMap<&str, Runs>) -> Value {
     ] {
         out.insert(name.into(), number.into());
     }
-    let ours = middle("ours", TOLD[0]);
+    let ours = median_of("ours", MEDIAN_KEYS[0]);
     for (name, Runs { figures: all, failed }) in runs {
         let prefix = if *name == "ours" {
             String::new()
         } else {
             format!("{name}_")
         };
-        for what in TOLD.into_iter().chain(["residence_ms_p50", "residence_ms_p99"]) {
-            if let Some(value) = middle(name, what) {
+        for what in MEDIAN_KEYS.into_iter().chain(["residence_ms_p50", "residence_ms_p99"]) {
+            if let Some(value) = median_of(name, what) {
                 out.insert(format!("{prefix}{what}"), value.into());
             }
         }
@@ -145,7 +148,7 @@ fn beside(options: &MediaOptions, runs: &BTreeMap<&str, Runs>) -> Value {
         if *failed > 0 {
             out.insert(format!("{prefix}failed"), (*failed).into());
         }
-        if let (false, Some(ours), Some(theirs)) = (prefix.is_empty(), ours, middle(name, TOLD[0])) {
+        if let (false, Some(ours), Some(theirs)) = (prefix.is_empty(), ours, median_of(name, MEDIAN_KEYS[0])) {
             out.insert(
                 format!("ratio_{name}"),
                 ((theirs / ours * 100.0).round() / 100.0).into(),
@@ -164,8 +167,8 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_ratio_is_a_peers_cpu_over_ours() {
-        let options = MediaOptions {
+    fn a_ratio_is_a_baselines_cpu_over_ours() {
+        let options = FanoutOptions {
             viewers: 200,
             seconds: 8,
             joining: 16,
@@ -181,7 +184,7 @@ mod tests {
             ("janus", of(vec![run(0.005, 2), run(0.004, 3), run(0.009, 0)], 1)),
             ("medooze", of(Vec::new(), 3)),
         ]);
-        let figures = beside(&options, &runs);
+        let figures = comparison(&options, &runs);
         assert_eq!(figures["ratio_janus"], 5.0, "{figures}");
         assert_eq!(figures["cpu_per_viewer_second"], 0.001);
         assert_eq!(figures["janus_cpu_per_viewer_second"], 0.005);

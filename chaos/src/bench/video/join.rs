@@ -1,4 +1,4 @@
-//! How long a newcomer looks at nothing: from the moment its WHEP offer is sent to the first whole picture it has.
+//! Time to first frame: from sending a WHEP offer until the viewer has a complete keyframe.
 //!
 //! ```text
 //!   publisher --WHIP--> node 1 (region one) --trunk--> node 2 (region one), node 3 (region two, the relay)
@@ -6,14 +6,13 @@
 //!   viewers, in turn:    origin                       neighbour              relay
 //! ```
 //!
-//! Viewers come one after another, so that each join is one join; they stay, and when all are there they watch together
-//! for the set time. What a viewer lost then is told twice. By pictures: the publisher numbers them, so the numbers that a
-//! viewer should have had, less the whole pictures it had. By packets: sequence numbers of its leg that never came, not even
-//! when asked for again. Publisher, viewers and cluster share the machine: this tells of the path through the product, not
-//! of a network, and losses are those of a crowded machine. A join includes what the viewer's own WebRTC takes, whose ICE
-//! agent looks at its checks every 200 ms: much of a fast join is that wait.
+//! Viewers join one at a time and stay. Once all have joined, loss is measured for a fixed time in two ways: numbered
+//! frames that never became complete, and packets still missing after retransmission.
+//!
+//! Everything shares one machine, so the results describe the product's path and CPU contention, not a network. The
+//! join time includes the viewer's ICE agent, which polls every 200 ms. That wait is much of a fast join.
 
-use crate::bench::{fresh, open};
+use crate::bench::{open_auction, start_cluster};
 use anyhow::{Context as _, Result, ensure};
 use async_trait::async_trait;
 use client::{
@@ -28,38 +27,38 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// How many, how long.
+/// Options of `chaos bench join`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct JoinOptions {
-    /// Viewers, who come one after another: by turns at the origin's node, the region's other node, the other region.
+    /// Viewers, joining in turn at the origin, the other node of its region, and the other region.
     #[arg(long, default_value_t = 30)]
     viewers: usize,
-    /// They watch together for this long, and losses are counted. At most 1200: picture numbers have 15 bits.
+    /// Seconds to measure loss. At most 1200, because frame numbers have 15 bits.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=1200))]
     seconds: u64,
-    /// Shards of the cluster.
+    /// Number of shards.
     #[arg(long, default_value_t = 8)]
     shards: u32,
 }
 
 const AUCTION: &str = "bench-join";
-/// The place of the other region, in the order of nodes.
+/// Index of the node in the other region.
 const RELAY: usize = 2;
-/// Pictures that are sent before the first viewer comes: a group is there to start from.
-const WARM: u64 = 40;
-/// A stream that takes longer than this to start, or to reach a viewer, has failed.
-const FAILED: Duration = Duration::from_secs(20);
-/// After the last picture was sent: what is missing has been asked for and has come, or never will.
-const DRAIN: Duration = Duration::from_secs(1);
+/// Frames sent before the first viewer joins, so that there is a GOP to start from.
+const WARM_UP_FRAMES: u64 = 40;
+/// Timeout for the stream to start, or to reach a viewer.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(20);
+/// Time for retransmissions to finish after the last frame.
+const DRAIN_TIME: Duration = Duration::from_secs(1);
 
-/// WHEP, with the moment at which the offer was sent.
-struct Timed {
+/// A WHEP endpoint that records when the offer was sent.
+struct TimedSignal {
     inner: HttpSignal,
     sent: Mutex<Option<Instant>>,
 }
 
 #[async_trait]
-impl Signal for Timed {
+impl Signal for TimedSignal {
     async fn offer(&self, sdp: String) -> Result<(String, String), MediaClientError> {
         *self.sent.lock() = Some(Instant::now());
         self.inner.offer(sdp).await
@@ -70,49 +69,46 @@ impl Signal for Timed {
     }
 }
 
-/// A viewer at its place.
-struct Watching {
-    place: usize,
+/// A viewer that has joined.
+struct JoinedViewer {
+    node_index: usize,
     viewer: Viewer,
     joined: Duration,
-    /// What it had seen when the counting began.
+    /// Its counters at the start of the loss measurement.
     before: Seen,
 }
 
-/// What viewers lost together.
+/// Totals over a set of viewers.
 #[derive(Default)]
-struct Lost {
+struct LossTotals {
     seen: u64,
     frames: u64,
     packets: u64,
     connections: u64,
 }
 
-/// Runs it; the figures as JSON.
+/// Runs the benchmark and returns its results as JSON.
 pub(crate) async fn join(options: &JoinOptions) -> Result<serde_json::Value> {
-    ensure!(
-        options.viewers >= 3,
-        "viewers must be at least 3, one for each place of the cluster"
-    );
-    let (dir, cluster, api) = fresh(options.shards).await?;
+    ensure!(options.viewers >= 3, "--viewers must be at least 3, one per node");
+    let (dir, cluster, api) = start_cluster(options.shards).await?;
     let publisher = publish(&api, options).await?;
-    let mut watching = Vec::with_capacity(options.viewers);
+    let mut joined_viewers = Vec::with_capacity(options.viewers);
     for n in 0..options.viewers {
-        let one = come(&api, n % api.nodes().len()).await;
+        let one = join_viewer(&api, n % api.nodes().len()).await;
         let one = one.with_context(|| format!("viewer {}", n + 1))?;
-        tracing::info!(viewer = n + 1, node = one.place + 1, joined = ?one.joined, "sees a picture");
-        watching.push(one);
+        tracing::info!(viewer = n + 1, node = one.node_index + 1, joined = ?one.joined, "first frame received");
+        joined_viewers.push(one);
     }
-    tracing::info!(viewers = watching.len(), "all are there and watch");
-    for one in &mut watching {
+    tracing::info!(viewers = joined_viewers.len(), "all viewers have joined");
+    for one in &mut joined_viewers {
         one.before = one.viewer.seen().borrow().clone();
     }
     tokio::time::sleep(Duration::from_secs(options.seconds)).await;
-    // Without a goodbye, which could overtake the last pictures.
+    // Leave without ending the session, because that message could overtake the last frames.
     publisher.leave().await;
-    tokio::time::sleep(DRAIN).await;
-    let figures = figures(options, &watching)?;
-    for one in watching {
+    tokio::time::sleep(DRAIN_TIME).await;
+    let figures = figures(options, &joined_viewers)?;
+    for one in joined_viewers {
         one.viewer.stop().await;
     }
     let panics = cluster.panics();
@@ -121,10 +117,10 @@ pub(crate) async fn join(options: &JoinOptions) -> Result<serde_json::Value> {
     Ok(figures)
 }
 
-/// A live auction with a seller on air at the first node.
+/// Opens an auction and publishes to the first node.
 async fn publish(api: &Api, options: &JoinOptions) -> Result<Publisher> {
     let token = api.guest("seller", Role::Seller).await?.token;
-    open(
+    open_auction(
         &api.with_token(&token),
         AUCTION,
         options.seconds + options.viewers as u64,
@@ -133,63 +129,70 @@ async fn publish(api: &Api, options: &JoinOptions) -> Result<Publisher> {
     let url = format!("{}/whip/{AUCTION}", api.nodes()[0]);
     let signal = HttpSignal::new(vec![url], Some(token))?;
     let publisher = Publisher::start(PublisherOptions::default(), Arc::new(signal))?;
-    reach(publisher.sent(), |sent| *sent >= WARM)
+    wait_until(publisher.sent(), |sent| *sent >= WARM_UP_FRAMES)
         .await
-        .context("the seller doesn't come on air")?;
+        .context("the publisher did not start")?;
     Ok(publisher)
 }
 
-/// One viewer comes to the node at `place` and waits for its first whole picture, which is one that can be drawn.
-async fn come(api: &Api, place: usize) -> Result<Watching> {
-    let url = format!("{}/whep/{AUCTION}", api.nodes()[place]);
-    let signal = Arc::new(Timed {
+/// Connects a viewer to the node at `node_index` and waits for its first keyframe.
+async fn join_viewer(api: &Api, node_index: usize) -> Result<JoinedViewer> {
+    let url = format!("{}/whep/{AUCTION}", api.nodes()[node_index]);
+    let signal = Arc::new(TimedSignal {
         inner: HttpSignal::new(vec![url], None)?,
         sent: Mutex::new(None),
     });
     let viewer = Viewer::start(ViewerOptions::default(), signal.clone());
-    reach(viewer.seen(), |seen| seen.keyframes > 0)
+    wait_until(viewer.seen(), |seen| seen.keyframes > 0)
         .await
-        .with_context(|| format!("no picture at node {}", place + 1))?;
+        .with_context(|| format!("no frame at node {}", node_index + 1))?;
     let now = Instant::now();
     let before = viewer.seen().borrow().clone();
     ensure!(
         before.connections == 1,
         "it took {} connections at node {}",
         before.connections,
-        place + 1
+        node_index + 1
     );
-    let sent = signal.sent.lock().context("an offer was sent")?;
-    Ok(Watching {
-        place,
+    let sent = signal.sent.lock().context("no offer was sent")?;
+    Ok(JoinedViewer {
+        node_index,
         viewer,
         joined: now - sent,
         before,
     })
 }
 
-async fn reach<T>(mut channel: watch::Receiver<T>, enough: impl FnMut(&T) -> bool) -> Result<()> {
-    tokio::time::timeout(FAILED, channel.wait_for(enough)).await??;
+async fn wait_until<T>(mut channel: watch::Receiver<T>, enough: impl FnMut(&T) -> bool) -> Result<()> {
+    tokio::time::timeout(JOIN_TIMEOUT, channel.wait_for(enough)).await??;
     Ok(())
 }
 
-fn figures(options: &JoinOptions, watching: &[Watching]) -> Result<serde_json::Value> {
-    let ends: Vec<Seen> = watching.iter().map(|one| one.viewer.seen().borrow().clone()).collect();
-    // The newest picture that anyone had is one that everyone should have had. Numbers turn over: count from one base.
-    let base = watching
+fn figures(options: &JoinOptions, joined_viewers: &[JoinedViewer]) -> Result<serde_json::Value> {
+    let ends: Vec<Seen> = joined_viewers
+        .iter()
+        .map(|one| one.viewer.seen().borrow().clone())
+        .collect();
+    // Every viewer should have the latest frame that any has. Frame numbers wrap, so compare them from one base.
+    let base = joined_viewers
         .iter()
         .find_map(|one| one.before.picture)
         .context("no viewer")?;
     let newest = ends.iter().filter_map(|end| end.picture);
     let newest = newest
         .max_by_key(|picture| picture.wrapping_sub(base) & 0x7fff)
-        .context("nobody saw a picture")?;
+        .context("no viewer received a frame")?;
     let lost = |wanted: &dyn Fn(usize) -> bool| {
-        let mut sum = Lost::default();
-        for (one, end) in watching.iter().zip(&ends).filter(|(one, _)| wanted(one.place)) {
+        let mut sum = LossTotals::default();
+        for (one, end) in joined_viewers
+            .iter()
+            .zip(&ends)
+            .filter(|(one, _)| wanted(one.node_index))
+        {
             let before = one.before.picture.unwrap_or(newest);
-            let had = end.frames - one.before.frames;
-            sum.seen += had;
-            sum.frames += missed(before, newest, had);
+            let received = end.frames - one.before.frames;
+            sum.seen += received;
+            sum.frames += missed(before, newest, received);
             sum.packets += end.missing.saturating_sub(one.before.missing);
             sum.connections += end.connections - one.before.connections;
         }
@@ -197,8 +200,8 @@ fn figures(options: &JoinOptions, watching: &[Watching]) -> Result<serde_json::V
     };
     let (all, origin, relay) = (
         lost(&|_| true),
-        lost(&|place| place == 0),
-        lost(&|place| place == RELAY),
+        lost(&|node_index| node_index == 0),
+        lost(&|node_index| node_index == RELAY),
     );
     let mut figures = serde_json::json!({
         "bench": "join", "viewers": options.viewers, "seconds": options.seconds,
@@ -213,9 +216,9 @@ fn figures(options: &JoinOptions, watching: &[Watching]) -> Result<serde_json::V
         ("relay_", Some(RELAY)),
     ] {
         let mut times = Histogram::<u64>::new(3)?;
-        for one in watching
+        for one in joined_viewers
             .iter()
-            .filter(|one| wanted.is_none_or(|place| place == one.place))
+            .filter(|one| wanted.is_none_or(|node_index| node_index == one.node_index))
         {
             times.record(one.joined.as_micros() as u64)?;
         }
@@ -227,10 +230,10 @@ fn figures(options: &JoinOptions, watching: &[Watching]) -> Result<serde_json::V
     Ok(figures)
 }
 
-/// Pictures after `before` up to `newest`, less the whole ones. Never below 0: a picture from before the counting may have
-/// become whole within it.
-fn missed(before: u16, newest: u16, had: u64) -> u64 {
-    u64::from(newest.wrapping_sub(before) & 0x7fff).saturating_sub(had)
+/// The number of frames after `before` up to `newest`, minus the `received` ones. It saturates at 0, because an earlier
+/// frame may complete within the interval.
+fn missed(before: u16, newest: u16, received: u64) -> u64 {
+    u64::from(newest.wrapping_sub(before) & 0x7fff).saturating_sub(received)
 }
 
 #[cfg(test)]
@@ -238,15 +241,19 @@ mod tests {
     use super::missed;
 
     #[test]
-    fn pictures_are_missed_over_the_turn_of_their_number() {
-        for (before, newest, had, lost) in [
+    fn missed_frames_are_counted_across_wraparound() {
+        for (before, newest, received, lost) in [
             (10, 30, 20, 0),
             (10, 30, 17, 3),
             (32_760, 12, 20, 0),
             (32_760, 12, 19, 1),
             (10, 30, 21, 0),
         ] {
-            assert_eq!(missed(before, newest, had), lost, "{before}..{newest}, had {had}");
+            assert_eq!(
+                missed(before, newest, received),
+                lost,
+                "{before}..{newest}, had {received}"
+            );
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The simulated house: clocks, rules, logs. Its bugs are arguments: who plants them decides when.
+//! The model's server side: shard clocks, auction rules and logs. Callers inject bugs through arguments.
 
 use judge::{
     check::hash,
@@ -6,15 +6,14 @@ use judge::{
 };
 use std::collections::{BTreeSet, HashMap};
 
-/// A shard's clock: the harness's time minus what was lost.
+/// A shard's clock: simulation time minus the time lost.
 #[derive(Clone, Default)]
 struct Clock {
     lost: Nanos,
-    /// It stands since then.
+    /// When the clock stopped, if it is stopped.
     since: Option<Nanos>,
 }
 
-/// One auction.
 pub(super) struct Auction {
     log: Vec<Log>,
     shard: u32,
@@ -23,32 +22,30 @@ pub(super) struct Auction {
     pub(super) dl: u64,
     pub(super) open: bool,
     pub(super) closed: bool,
-    /// Paused since, and until.
+    /// Start and end of the current pause.
     paused: Option<(u64, u64)>,
-    /// What was answered to whom: (bidder, id) -> (amount, version).
+    /// Accepted bids: (bidder, idempotency key) -> (amount, version).
     pub(super) known: HashMap<(String, String), (u64, u64)>,
 }
 
-/// All of them.
-pub(super) struct House {
+/// All auctions and shard clocks.
+pub(super) struct AuctionService {
     clocks: Vec<Clock>,
     auctions: Vec<Auction>,
-    /// The next hash is made of a wrong stamp.
-    pub(super) mishash: bool,
+    /// Makes the next hash cover a wrong timestamp.
+    pub(super) corrupt_next_hash: bool,
 }
 
-/// The name of an auction.
 pub(super) fn name(a: usize) -> String {
     format!("lot-{a}")
 }
 
-/// Its shard.
 pub(super) fn shard(a: usize, shards: u32) -> u32 {
     a as u32 % shards
 }
 
-impl House {
-    pub(super) fn new(auctions: usize, shards: u32) -> House {
+impl AuctionService {
+    pub(super) fn new(auctions: usize, shards: u32) -> AuctionService {
         let auction = |a| Auction {
             log: Vec::new(),
             shard: shard(a, shards),
@@ -60,10 +57,10 @@ impl House {
             paused: None,
             known: HashMap::new(),
         };
-        House {
+        AuctionService {
             clocks: vec![Clock::default(); shards as usize],
             auctions: (0..auctions).map(auction).collect(),
-            mishash: false,
+            corrupt_next_hash: false,
         }
     }
 
@@ -75,7 +72,7 @@ impl House {
         &self.auctions[a].log
     }
 
-    /// Newest version.
+    /// The latest version.
     pub(super) fn seq(&self, a: usize) -> u64 {
         self.auctions[a].log.len() as u64
     }
@@ -88,7 +85,7 @@ impl House {
         }
     }
 
-    /// What the clock of an auction's shard reads; never below the auction's newest stamp.
+    /// The shard time for an auction. Never below the auction's latest timestamp.
     pub(super) fn clock(&self, a: usize, now: Nanos) -> u64 {
         let auction = &self.auctions[a];
         let clock = &self.clocks[auction.shard as usize];
@@ -96,15 +93,15 @@ impl House {
         auction.log.last().map_or(0, |log| log.ct).max(read.max(0) as u64)
     }
 
-    /// A shard's clock, or all, stand from now, or go on.
-    pub(super) fn stand(&mut self, now: Nanos, stand: bool, only: Option<u32>) {
+    /// Stops or resumes the clock of shard `only`, or of all shards.
+    pub(super) fn set_stopped(&mut self, now: Nanos, stopped: bool, only: Option<u32>) {
         for (_, clock) in self
             .clocks
             .iter_mut()
             .enumerate()
             .filter(|(n, _)| only.is_none_or(|only| only as usize == *n))
         {
-            match (stand, clock.since) {
+            match (stopped, clock.since) {
                 (true, None) => clock.since = Some(now),
                 (false, Some(since)) => {
                     clock.lost += now - since;
@@ -115,12 +112,12 @@ impl House {
         }
     }
 
-    /// A clock loses (or gains) this much.
+    /// Makes a clock lose time, or gain it if `by` is negative.
     pub(super) fn slip(&mut self, shard: u32, by: Nanos) {
         self.clocks[shard as usize].lost += by;
     }
 
-    /// Whether something is due by `clock`: a close (true) or the end of a pause (false).
+    /// The timer due at `clock`: `Some(true)` for the close, `Some(false)` for the end of a pause.
     pub(super) fn due(&self, a: usize, clock: u64) -> Option<bool> {
         let auction = &self.auctions[a];
         match auction.paused {
@@ -130,12 +127,12 @@ impl House {
         }
     }
 
-    /// Whether the close is near but not there.
+    /// Whether the close is not due yet, but will be within `ms`.
     pub(super) fn due_within(&self, a: usize, clock: u64, ms: u64) -> bool {
         self.due(a, clock).is_none() && self.due(a, clock + ms) == Some(true)
     }
 
-    /// How many different people bid.
+    /// Number of distinct bidders.
     pub(super) fn bidders(&self, a: usize) -> usize {
         let bidders: BTreeSet<_> = self
             .log(a)
@@ -146,7 +143,7 @@ impl House {
         bidders.len()
     }
 
-    /// Fires what is due: gives the new version.
+    /// Fires the due timer and returns the new version. `early`, `wrong` and `longer` inject bugs.
     pub(super) fn fire(&mut self, a: usize, early: u64, wrong: bool, longer: u64) -> u64 {
         let auction = &mut self.auctions[a];
         if let Some((since, until)) = auction.paused.take() {
@@ -246,8 +243,7 @@ impl House {
         })
     }
 
-    /// The least next bid.
-    pub(super) fn least(&self, a: usize) -> u64 {
+    pub(super) fn min_bid(&self, a: usize) -> u64 {
         let auction = &self.auctions[a];
         if auction.leader.is_some() {
             auction.price + 10
@@ -256,10 +252,10 @@ impl House {
         }
     }
 
-    /// Applies a bid; `off`: the deadline is wrong by this.
+    /// Applies a bid and returns the new version. `off` is an injected error in the deadline.
     pub(super) fn bid(&mut self, a: usize, ct: u64, (bidder, idem, amt): (&str, &str, u64), off: i64) -> u64 {
         let auction = &mut self.auctions[a];
-        // ppm of what is left, as published: 1 % up cuts 0.2 %, at most 30 %, never below 3 s.
+        // The rush rule: a 1% raise cuts 0.2% of the time left, at most 30%, and never to below 3 s.
         let left = auction.dl.saturating_sub(ct);
         let raised = amt.saturating_sub(auction.price);
         let ppm = (raised * 200_000 / auction.price.max(1)).min(300_000);
@@ -298,7 +294,7 @@ impl House {
             ..event
         };
         let mistaken = Log {
-            ct: log.ct + u64::from(std::mem::take(&mut self.mishash)),
+            ct: log.ct + u64::from(std::mem::take(&mut self.corrupt_next_hash)),
             ..log.clone()
         };
         log.h = hash::next(&before, &mistaken);

@@ -1,10 +1,10 @@
-//! What the people of a run know together: which auctions there are, what each stands at. Newest version wins.
+//! The latest known state of each auction, shared by all clients so that they can choose plausible bids.
 
 use client::{
     Api, Dice,
     wire::{Auction, Event},
 };
-use judge::history::Ret;
+use judge::history::Completion;
 use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,7 +12,7 @@ use std::{
 };
 
 #[derive(Clone, Default)]
-struct Known {
+struct KnownState {
     shard: u32,
     seq: u64,
     price: u64,
@@ -20,27 +20,27 @@ struct Known {
     closed: bool,
 }
 
-/// The auctions of a run.
-pub(crate) struct House {
+/// The auctions of a run. Each keeps the highest version that any client has observed.
+pub(crate) struct SharedAuctions {
     ids: Vec<String>,
-    known: Mutex<BTreeMap<String, Known>>,
+    known: Mutex<BTreeMap<String, KnownState>>,
     min_inc: u64,
 }
 
-impl House {
-    pub(crate) fn new(auctions: Vec<Auction>, min_inc: u64) -> House {
+impl SharedAuctions {
+    pub(crate) fn new(auctions: Vec<Auction>, min_inc: u64) -> SharedAuctions {
         let ids = auctions.iter().map(|auction| auction.id.clone()).collect();
         let known = |auction: Auction| {
             (
                 auction.id,
-                Known {
+                KnownState {
                     shard: auction.shard,
                     price: auction.price,
-                    ..Known::default()
+                    ..KnownState::default()
                 },
             )
         };
-        House {
+        SharedAuctions {
             ids,
             known: Mutex::new(auctions.into_iter().map(known).collect()),
             min_inc,
@@ -51,7 +51,7 @@ impl House {
         self.ids.clone()
     }
 
-    /// The hottest auction.
+    /// The hot auction.
     pub(crate) fn hot(&self) -> String {
         self.ids.first().cloned().unwrap_or_default()
     }
@@ -69,25 +69,25 @@ impl House {
         self.known.lock().get(a).map_or(0, |known| known.shard)
     }
 
-    /// An auction to act on: the hot one with its share, closed ones now and then (their refusals count too).
-    pub(crate) fn wish(&self, dice: &mut Dice, hot_percent: u64) -> Option<String> {
+    /// Picks the hot auction with probability `hot_percent`, and occasionally a closed one to exercise rejections.
+    pub(crate) fn pick(&self, rng: &mut Dice, hot_percent: u64) -> Option<String> {
         let known = self.known.lock();
         let open: Vec<&String> = self
             .ids
             .iter()
             .filter(|a| known.get(*a).is_some_and(|k| !k.closed))
             .collect();
-        if dice.chance(3) || open.is_empty() {
-            return dice.pick(&self.ids).cloned();
+        if rng.chance(3) || open.is_empty() {
+            return rng.pick(&self.ids).cloned();
         }
         match open.first() {
-            Some(hot) if **hot == self.ids[0] && dice.chance(hot_percent) => Some((*hot).clone()),
-            _ => dice.pick(&open).map(|a| (*a).clone()),
+            Some(hot) if **hot == self.ids[0] && rng.chance(hot_percent) => Some((*hot).clone()),
+            _ => rng.pick(&open).map(|a| (*a).clone()),
         }
     }
 
-    /// The least next bid, as far as anyone here knows.
-    pub(crate) fn least(&self, a: &str) -> u64 {
+    /// The minimum next bid, according to the latest known state.
+    pub(crate) fn min_bid(&self, a: &str) -> u64 {
         let known = self.known.lock().get(a).cloned().unwrap_or_default();
         if known.leader.is_some() {
             known.price + self.min_inc
@@ -96,43 +96,43 @@ impl House {
         }
     }
 
-    fn newer(&self, a: &str, seq: u64, change: impl FnOnce(&mut Known)) {
+    fn update_if_newer(&self, a: &str, seq: u64, change: impl FnOnce(&mut KnownState)) {
         if let Some(known) = self.known.lock().get_mut(a).filter(|known| known.seq < seq) {
             known.seq = seq;
             change(known);
         }
     }
 
-    pub(crate) fn saw(&self, auction: &Auction) {
-        self.newer(&auction.id, auction.seq, |known| {
+    pub(crate) fn observe_snapshot(&self, auction: &Auction) {
+        self.update_if_newer(&auction.id, auction.seq, |known| {
             (known.price, known.leader, known.closed) = (auction.price, auction.leader.clone(), auction.is_closed());
         });
     }
 
-    pub(crate) fn heard(&self, a: &str, event: &Event) {
-        self.newer(a, event.seq, |known| {
+    pub(crate) fn observe_event(&self, a: &str, event: &Event) {
+        self.update_if_newer(a, event.seq, |known| {
             (known.price, known.leader, known.closed) = (event.price, event.leader.clone(), event.ty == "close");
         });
     }
 
-    pub(crate) fn told(&self, a: &str, ret: &Ret) {
-        self.newer(a, ret.seq.unwrap_or(0), |known| {
+    pub(crate) fn observe_response(&self, a: &str, ret: &Completion) {
+        self.update_if_newer(a, ret.seq.unwrap_or(0), |known| {
             known.price = ret.hi.unwrap_or(known.price);
             known.leader.clone_from(&ret.ldr);
             known.closed = ret.ph.as_deref() == Some("closed");
         });
     }
 
-    /// Waits until every auction is closed; false: one never was.
-    pub(crate) async fn all_closed(&self, api: &Api, within: Duration) -> bool {
-        let until = Instant::now() + within;
+    /// Waits until every auction is closed. Returns false on timeout.
+    pub(crate) async fn all_closed(&self, api: &Api, timeout: Duration) -> bool {
+        let until = Instant::now() + timeout;
         for a in &self.ids {
             loop {
                 if api.auction(a).await.is_ok_and(|auction| auction.is_closed()) {
                     break;
                 }
                 if Instant::now() > until {
-                    tracing::error!(auction = a, "never closed");
+                    tracing::error!(auction = a, "the auction did not close in time");
                     return false;
                 }
                 tokio::time::sleep(Duration::from_millis(100)).await;

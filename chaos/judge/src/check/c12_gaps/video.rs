@@ -1,174 +1,182 @@
-//! C12's pictures: how long a viewer's picture stood still, and how long a seller was off the air.
+//! The video part of C12 (G10): how long a viewer's video froze, and how long a seller took to publish again.
 //!
-//! Source: G10: "An SFU or relay that dies is routed around, and viewers see pictures again within 2 s." A viewer's picture
-//! stands from one frame with a *new* number to the next (an older one, replayed to a newcomer, is no news), and from its
-//! last to the end of the show. What counts of that:
+//! A freeze lasts from one frame to the next with a higher number, so frames replayed on a join do not end it. The last
+//! one lasts until the broadcast ends. How much of a freeze counts against the limit depends on the fault:
 //!
 //! ```text
-//!   a node on the way dies, another is up       the whole of it
-//!   the seller's own node dies or is frozen     what was before that, and what came after the seller was taken in again
-//!                                                 (nobody can show what nobody sends), or after that node was back
-//!   all nodes die                               what was before that, and what came after the last was back
+//!   a relay dies                  all of it
+//!   the origin dies or is paused  the part before the fault, and after the seller republished or the node returned
+//!   all nodes die                 the part before the fault, and after all are back and the seller republished
 //! ```
 //!
-//! The seller's way back has its own limit: from the death of its node (where all died, from the return of the last) to the
-//! answer of the node that takes it in. Where the seller is, its operations say: `f` = admin, `arg` = publish or unpublish.
+//! Republishing has its own limit. It runs from the origin's death (or the last node's return, if all died) to the
+//! response of the new origin. The seller's operations (`f` = admin, `arg` = publish or unpublish) identify the origin.
 
-use super::super::{Outcome, ms};
+use super::super::{CheckResult, ms};
 use crate::{
-    history::{Nanos, Place},
-    index::{Book, Fault},
+    history::{Location, Nanos},
+    index::{Fault, HistoryIndex},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// One stretch without a new picture.
+/// An interval without a new frame.
 struct Freeze {
     from: Nanos,
     to: Nanos,
-    lines: Vec<Place>,
+    lines: Vec<Location>,
 }
 
-pub(super) fn check(book: &Book<'_>, out: &mut Outcome) {
-    let meta = book.meta();
-    let viewers: BTreeSet<_> = book.meds.iter().map(|(med, _)| med.p).collect();
-    out.judged += book.meds.len() as u64;
+pub(super) fn check(index: &HistoryIndex<'_>, out: &mut CheckResult) {
+    let meta = index.meta();
+    let viewers: BTreeSet<_> = index.frames.iter().map(|(frame, _)| frame.p).collect();
+    out.judged += index.frames.len() as u64;
     if let Some(n) = meta.video_viewers.filter(|n| viewers.len() as u64 != *n) {
         let seen = viewers.len();
-        out.fail(format!("{n} viewers of video watched, {seen} saw a picture"), vec![]);
+        out.fail(format!("only {seen} of {n} video viewers received a frame"), vec![]);
     }
     if viewers.is_empty() {
         return;
     }
-    let shows = shows(book);
+    let broadcasts = broadcasts(index);
     let (mut raw, mut counted): (f64, f64) = (0.0, 0.0);
-    for (a, freeze) in freezes(book, &shows) {
-        let stood = freeze.to - freeze.from;
-        let counts = shows.get(a).map_or(stood, |show| show.counts(book, &freeze));
-        (raw, counted) = (raw.max(ms(stood)), counted.max(ms(counts)));
-        if let Some(limit) = meta.frozen_max_ms.filter(|limit| ms(counts) > *limit as f64) {
+    for (a, freeze) in freezes(index, &broadcasts) {
+        let length = freeze.to - freeze.from;
+        let counted_nanos = broadcasts
+            .get(a)
+            .map_or(length, |broadcast| broadcast.counted_length(index, &freeze));
+        (raw, counted) = (raw.max(ms(length)), counted.max(ms(counted_nanos)));
+        if let Some(limit) = meta.frozen_max_ms.filter(|limit| ms(counted_nanos) > *limit as f64) {
             let what = format!(
-                "{a}: a picture stood for {:.0} ms, {:.0} of them count",
-                ms(stood),
-                ms(counts)
+                "{a}: video froze for {:.0} ms, of which {:.0} ms count",
+                ms(length),
+                ms(counted_nanos)
             );
-            out.fail(format!("{what}, {limit} are allowed"), freeze.lines);
+            out.fail(format!("{what}; the limit is {limit} ms"), freeze.lines);
         }
     }
-    let mut off_air: f64 = 0.0;
-    for (a, show) in &shows {
-        off_air = off_air.max(show.off_air(book, a, meta.republish_max_ms, out));
+    let mut republish_ms: f64 = 0.0;
+    for (a, broadcast) in &broadcasts {
+        republish_ms = republish_ms.max(broadcast.check_republish(index, a, meta.republish_max_ms, out));
     }
     out.figure("video_viewers", viewers.len() as f64);
     out.figure("frozen_ms_max", raw);
     out.figure("frozen_counted_ms_max", counted);
-    out.figure("republish_ms_max", off_air);
+    out.figure("republish_ms_max", republish_ms);
 }
 
-/// Stretches of all viewers.
-fn freezes<'h>(book: &Book<'h>, shows: &BTreeMap<&'h str, Show>) -> Vec<(&'h str, Freeze)> {
-    let mut meds = book.meds.clone();
-    meds.sort_by_key(|(med, place)| (med.t, *place));
-    let mut newest: BTreeMap<(u64, &str), (u64, Nanos, Place)> = BTreeMap::new();
+/// The freezes of all viewers.
+fn freezes<'h>(index: &HistoryIndex<'h>, broadcasts: &BTreeMap<&'h str, Broadcast>) -> Vec<(&'h str, Freeze)> {
+    let mut frames = index.frames.clone();
+    frames.sort_by_key(|(frame, location)| (frame.t, *location));
+    let mut newest: BTreeMap<(u64, &str), (u64, Nanos, Location)> = BTreeMap::new();
     let mut all = Vec::new();
-    for (med, place) in meds {
-        let before = newest.entry((med.p, &med.a)).or_insert((med.n, med.t, place));
-        if med.n > before.0 {
-            let (from, to, lines) = (before.1, med.t, vec![before.2, place]);
-            all.push((med.a.as_str(), Freeze { from, to, lines }));
-            *before = (med.n, med.t, place);
+    for (frame, location) in frames {
+        let before = newest
+            .entry((frame.p, &frame.a))
+            .or_insert((frame.n, frame.t, location));
+        if frame.n > before.0 {
+            let (from, to, lines) = (before.1, frame.t, vec![before.2, location]);
+            all.push((frame.a.as_str(), Freeze { from, to, lines }));
+            *before = (frame.n, frame.t, location);
         }
     }
-    // A picture that never comes back stands until the show is over.
-    for ((_, a), (_, from, place)) in newest {
-        let to = shows.get(a).map_or(from, |show| show.until);
+    // Video that never resumes is frozen until the broadcast ends.
+    for ((_, a), (_, from, location)) in newest {
+        let to = broadcasts.get(a).map_or(from, |broadcast| broadcast.until);
         if to > from {
-            let lines = vec![place];
+            let lines = vec![location];
             all.push((a, Freeze { from, to, lines }));
         }
     }
     all
 }
 
-/// One auction's video, as its seller told of it.
-struct Show {
-    /// Each time that a node took the seller in: (moment, node, line).
-    taken: Vec<(Nanos, u64, Place)>,
-    /// The seller stopped, or the history did.
+/// One auction's broadcast, reconstructed from the seller's operations.
+struct Broadcast {
+    /// Each successful publish: (time, node, history line).
+    publishes: Vec<(Nanos, u64, Location)>,
+    /// When the seller stopped, or else the end of the history.
     until: Nanos,
 }
 
-fn shows<'h>(book: &Book<'h>) -> BTreeMap<&'h str, Show> {
-    let mut shows: BTreeMap<&str, Show> = BTreeMap::new();
-    for op in book.ops.iter().filter(|op| op.inv.f == "admin") {
-        let show = || Show {
-            taken: Vec::new(),
-            until: book.last,
+fn broadcasts<'h>(index: &HistoryIndex<'h>) -> BTreeMap<&'h str, Broadcast> {
+    let mut broadcasts: BTreeMap<&str, Broadcast> = BTreeMap::new();
+    for op in index.ops.iter().filter(|op| op.inv.f == "admin") {
+        let broadcast = || Broadcast {
+            publishes: Vec::new(),
+            until: index.last,
         };
         match (op.inv.arg.as_deref(), op.ret) {
-            (Some("publish"), Some((ret, place))) if ret.st == "ok" => {
-                let show = shows.entry(&op.inv.a).or_insert_with(show);
-                show.taken.push((ret.t, op.inv.node.unwrap_or(0), place));
+            (Some("publish"), Some((ret, location))) if ret.st == "ok" => {
+                let broadcast = broadcasts.entry(&op.inv.a).or_insert_with(broadcast);
+                broadcast.publishes.push((ret.t, op.inv.node.unwrap_or(0), location));
             }
-            (Some("unpublish"), _) => shows.entry(&op.inv.a).or_insert_with(show).until = op.inv.t,
+            (Some("unpublish"), _) => broadcasts.entry(&op.inv.a).or_insert_with(broadcast).until = op.inv.t,
             _ => {}
         }
     }
-    shows.values_mut().for_each(|show| show.taken.sort_unstable());
-    shows
+    broadcasts
+        .values_mut()
+        .for_each(|broadcast| broadcast.publishes.sort_unstable());
+    broadcasts
 }
 
-impl Show {
-    /// The node that had the seller at a moment.
+impl Broadcast {
+    /// The origin node at time `t`.
     fn origin(&self, t: Nanos) -> Option<u64> {
-        let n = self.taken.partition_point(|(taken, ..)| *taken <= t);
-        n.checked_sub(1).map(|i| self.taken[i].1)
+        let n = self.publishes.partition_point(|(at, ..)| *at <= t);
+        n.checked_sub(1).map(|i| self.publishes[i].1)
     }
 
-    /// When the seller was taken in again after a fault began.
-    fn again(&self, fault: &Fault<'_>) -> Option<&(Nanos, u64, Place)> {
-        self.taken.get(self.taken.partition_point(|(t, ..)| *t <= fault.from))
+    /// The first successful publish after `fault` began.
+    fn republish(&self, fault: &Fault<'_>) -> Option<&(Nanos, u64, Location)> {
+        self.publishes
+            .get(self.publishes.partition_point(|(t, ..)| *t <= fault.from))
     }
 
-    /// Whether a fault took the seller's node.
-    fn takes_origin(&self, fault: &Fault<'_>) -> bool {
+    fn hits_origin(&self, fault: &Fault<'_>) -> bool {
         self.origin(fault.from)
             .is_some_and(|node| fault.nem.tgt.contains(&node))
     }
 
-    /// How much of a freeze counts: all but what a fault left nothing to show in.
-    fn counts(&self, book: &Book<'_>, freeze: &Freeze) -> Nanos {
-        let mut counts = 0;
+    /// The length of a freeze, less the time in which a fault left no stream to deliver.
+    fn counted_length(&self, index: &HistoryIndex<'_>, freeze: &Freeze) -> Nanos {
+        let mut counted_nanos = 0;
         let mut at = freeze.from;
         // Faults are sorted by start.
-        for fault in book.faults.iter().filter(|f| f.from < freeze.to && freeze.from < f.to) {
-            if !self.takes_origin(fault) && !all(book, fault) {
+        for fault in index.faults.iter().filter(|f| f.from < freeze.to && freeze.from < f.to) {
+            if !self.hits_origin(fault) && !hits_all_nodes(index, fault) {
                 continue;
             }
-            let again = self.again(fault).map(|(t, ..)| *t);
-            let back = if all(book, fault) {
-                fault.to.max(again.unwrap_or(fault.to))
+            let republish = self.republish(fault).map(|(t, ..)| *t);
+            let resumed = if hits_all_nodes(index, fault) {
+                fault.to.max(republish.unwrap_or(fault.to))
             } else {
-                again.map_or(fault.to, |again| again.min(fault.to))
+                republish.map_or(fault.to, |republish| republish.min(fault.to))
             };
-            counts += (fault.from - at).max(0);
-            at = at.max(back);
+            counted_nanos += (fault.from - at).max(0);
+            at = at.max(resumed);
         }
-        counts + (freeze.to - at).max(0)
+        counted_nanos + (freeze.to - at).max(0)
     }
 
-    /// The longest that the seller was off the air because its node died.
-    fn off_air(&self, book: &Book<'_>, a: &str, limit: Option<u64>, out: &mut Outcome) -> f64 {
+    /// Checks the time to republish after each death of the origin, and returns the longest in milliseconds.
+    fn check_republish(&self, index: &HistoryIndex<'_>, a: &str, limit: Option<u64>, out: &mut CheckResult) -> f64 {
         let mut worst: f64 = 0.0;
-        let dead = |fault: &&Fault<'_>| fault.nem.f.starts_with("kill") && self.takes_origin(fault);
-        for fault in book.faults.iter().filter(dead) {
-            let from = if all(book, fault) { fault.to } else { fault.from };
-            let again = self.again(fault);
-            let off = ms((again.map_or(self.until, |(t, ..)| *t) - from).max(0));
-            worst = worst.max(off);
-            if limit.is_some_and(|limit| off > limit as f64) {
+        let dead = |fault: &&Fault<'_>| fault.nem.f.starts_with("kill") && self.hits_origin(fault);
+        for fault in index.faults.iter().filter(dead) {
+            let from = if hits_all_nodes(index, fault) {
+                fault.to
+            } else {
+                fault.from
+            };
+            let republish = self.republish(fault);
+            let delay_ms = ms((republish.map_or(self.until, |(t, ..)| *t) - from).max(0));
+            worst = worst.max(delay_ms);
+            if limit.is_some_and(|limit| delay_ms > limit as f64) {
                 out.fail(
-                    format!("{a}: the seller was off the air for {off:.0} ms after its node died"),
-                    again.map(|(.., place)| *place).into_iter().collect(),
+                    format!("{a}: the seller took {delay_ms:.0} ms to republish after its origin died"),
+                    republish.map(|(.., location)| *location).into_iter().collect(),
                 );
             }
         }
@@ -176,9 +184,8 @@ impl Show {
     }
 }
 
-/// Whether a fault took every node.
-fn all(book: &Book<'_>, fault: &Fault<'_>) -> bool {
-    book.meta().nodes.iter().all(|node| fault.nem.tgt.contains(node))
+fn hits_all_nodes(index: &HistoryIndex<'_>, fault: &Fault<'_>) -> bool {
+    index.meta().nodes.iter().all(|node| fault.nem.tgt.contains(node))
 }
 
 #[cfg(test)]
@@ -186,14 +193,15 @@ mod tests {
     use super::*;
     use crate::{
         check::Status,
-        history::{History, Inv, Med, Meta, Nem, Record, Ret},
+        history::{Completion, FaultEvent, History, Invocation, Meta, Record, VideoFrame},
     };
 
     const MS: Nanos = 1_000_000;
 
-    /// A show of 20 s with a picture each 50 ms, but none in `frozen`; node 1 takes the seller in at 0, and others do later.
-    /// Moments in ms. What the check says with 2 s allowed to viewers and 3 s to the seller.
-    fn judged(frozen: (i64, i64), fault: Option<(&str, &[u64], i64, i64)>, again: &[(i64, u64)]) -> Status {
+    /// Checks a 20 s broadcast with a frame every 50 ms, except during `frozen`. The seller publishes to node 1 at time
+    /// 0, and again at each (time, node) of `republish`. Times are in ms. The limits are 2 s per freeze and 3 s to
+    /// republish.
+    fn status_of(frozen: (i64, i64), fault: Option<(&str, &[u64], i64, i64)>, republish: &[(i64, u64)]) -> Status {
         let meta = Meta {
             nodes: vec![1, 2, 3],
             frozen_max_ms: Some(2_000),
@@ -203,7 +211,7 @@ mod tests {
         };
         let mut records = vec![Record::Meta(meta)];
         let op = |op, t, arg: &str, node| {
-            let inv = Inv {
+            let inv = Invocation {
                 t: t * MS,
                 p: 5,
                 op,
@@ -211,74 +219,74 @@ mod tests {
                 a: "x".into(),
                 arg: Some(arg.into()),
                 node,
-                ..Inv::default()
+                ..Invocation::default()
             };
-            let ret = Ret {
+            let ret = Completion {
                 t: t * MS,
                 p: 5,
                 op,
                 st: "ok".into(),
-                ..Ret::default()
+                ..Completion::default()
             };
-            [Record::Inv(inv), Record::Ret(ret)]
+            [Record::Invocation(inv), Record::Completion(ret)]
         };
-        let takes = std::iter::once(&(0, 1)).chain(again).enumerate();
-        takes.for_each(|(n, (t, node))| records.extend(op(n as u64, *t, "publish", Some(*node))));
+        let publishes = std::iter::once(&(0, 1)).chain(republish).enumerate();
+        publishes.for_each(|(n, (t, node))| records.extend(op(n as u64, *t, "publish", Some(*node))));
         records.extend(op(90, 20_000, "unpublish", None));
         if let Some((f, tgt, from, to)) = fault {
             for (ev, t) in [("start", from), ("stop", to)] {
-                records.push(Record::Nem(Nem {
+                records.push(Record::FaultEvent(FaultEvent {
                     t: t * MS,
                     id: 1,
                     ev: ev.into(),
                     f: f.into(),
                     tgt: tgt.into(),
                     eff: "installed".into(),
-                    ..Nem::default()
+                    ..FaultEvent::default()
                 }));
             }
         }
         let shown = (0..400u64).filter(|n| !(frozen.0..frozen.1).contains(&(*n as i64 * 50)));
         records.extend(shown.map(|n| {
             let (t, a) = (n as Nanos * 50 * MS, "x".into());
-            Record::Med(Med {
+            Record::VideoFrame(VideoFrame {
                 t,
                 p: 9,
                 a,
                 n,
-                ..Med::default()
+                ..VideoFrame::default()
             })
         }));
-        let mut out = Outcome::new("C12", "test");
-        check(&Book::of(&History::of(&records)), &mut out);
+        let mut out = CheckResult::new("C12", "test");
+        check(&HistoryIndex::of(&History::of(&records)), &mut out);
         out.status()
     }
 
     #[test]
     #[rustfmt::skip]
-    fn what_counts_of_a_picture_that_stands() {
+    fn freezes_count_except_while_the_origin_is_down() {
         use Status::{Fail, Pass};
         let (relay, origin, all): (&[u64], &[u64], &[u64]) = (&[3], &[1], &[1, 2, 3]);
         let kill = |tgt| Some(("kill-relay", tgt, 5_000, 9_000));
-        for (what, frozen, fault, again, status) in [
-            ("nothing stands", (0, 0), None, &[][..], Pass),
+        for (what, frozen, fault, republish, status) in [
+            ("no freeze", (0, 0), None, &[][..], Pass),
             ("2 s without a fault", (5_000, 6_950), None, &[], Pass),
             ("more than 2 s without a fault", (5_000, 7_000), None, &[], Fail),
             ("a relay dies: 2 s", (5_000, 6_950), kill(relay), &[], Pass),
             ("a relay dies: more", (5_000, 7_000), kill(relay), &[], Fail),
             ("the origin dies: 2 s from the seller's return", (5_000, 9_600), kill(origin), &[(7_700, 2)], Pass),
             ("the origin dies: more", (5_000, 9_700), kill(origin), &[(7_600, 2)], Fail),
-            ("the origin dies: what stood before counts", (3_900, 8_600), kill(origin), &[(7_600, 2)], Fail),
+            ("the origin dies: an earlier freeze counts", (3_900, 8_600), kill(origin), &[(7_600, 2)], Fail),
             ("the origin dies: the seller takes too long", (5_000, 8_200), kill(origin), &[(8_100, 2)], Fail),
-            ("the origin dies: the seller stays away", (5_000, 20_000), kill(origin), &[], Fail),
-            ("the origin is frozen", (5_000, 7_500), Some(("pause-leader", origin, 5_000, 6_200)), &[], Pass),
-            ("the origin is frozen: more", (5_000, 8_300), Some(("pause-leader", origin, 5_000, 6_200)), &[], Fail),
+            ("the origin dies: the seller never republishes", (5_000, 20_000), kill(origin), &[], Fail),
+            ("the origin is paused", (5_000, 7_500), Some(("pause-leader", origin, 5_000, 6_200)), &[], Pass),
+            ("the origin is paused: more", (5_000, 8_300), Some(("pause-leader", origin, 5_000, 6_200)), &[], Fail),
             ("all die: from the return of the last", (5_000, 12_000), kill(all), &[(10_500, 2)], Pass),
             ("all die: the seller takes too long", (5_000, 12_500), kill(all), &[(12_100, 2)], Fail),
-            ("a picture never comes back", (15_000, 20_000), None, &[], Fail),
-            ("nobody ever sees one", (0, 20_000), None, &[], Fail),
+            ("video never resumes", (15_000, 20_000), None, &[], Fail),
+            ("no frame at all", (0, 20_000), None, &[], Fail),
         ] {
-            assert_eq!(judged(frozen, fault, again), status, "{what}");
+            assert_eq!(status_of(frozen, fault, republish), status, "{what}");
         }
     }
 }

@@ -1,11 +1,12 @@
-//! What bids and clocks go through in a stretch of time.
+//! Measures bid latency, node CPU and clock stalls over an interval.
 //!
-//! A host that gives our cores to others makes the slowest bids several times as slow, and a tenth is looked for. So only bids of calm seconds
-//! count, and a stretch lasts until it has enough of those, or tells nothing. Which seconds they are is the kernel's word, never a bid's.
+//! Hypervisor steal time multiplies tail latency, and the benchmark looks for a 10% change. Only bids in seconds with
+//! low steal time count, and an interval is extended until it has enough of them. The seconds are chosen by the
+//! kernel's counters, never by the latencies.
 
 use crate::{
-    bench::Pair,
-    harness::resource_usage::{Host, Usage, is_calm},
+    bench::BidderPair,
+    harness::resource_usage::{CpuSnapshot, StealMonitor, is_undisturbed},
 };
 use anyhow::Result;
 use client::Api;
@@ -14,28 +15,27 @@ use parking_lot::Mutex;
 use std::{fmt, sync::Arc, time::Duration};
 use tokio::time::{Instant, interval, sleep};
 
-/// A stretch lasts at most so many times its seconds, waiting for calm ones.
-const LONGER: u64 = 3;
-/// Between two looks at whether it has them.
-const LOOK: Duration = Duration::from_millis(100);
+/// An interval is abandoned after this many times its nominal length.
+const MAX_EXTENSION: u64 = 3;
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What happened in one stretch.
-pub(super) struct Seen {
-    /// What bids took, µs.
+/// The results of one interval.
+pub(super) struct Measurement {
+    /// Bid latencies in microseconds.
     pub(super) times: Histogram<u64>,
-    /// What the nodes took, together.
+    /// CPU use of all nodes.
     pub(super) cores: f64,
-    /// The longest time for which an auction's clock stood, ms.
-    pub(super) stood: u64,
+    /// The longest total clock stall of any auction.
+    pub(super) stalled_ms: u64,
 }
 
-impl Seen {
+impl Measurement {
     pub(super) fn ms(&self, quantile: f64) -> f64 {
         self.times.value_at_quantile(quantile) as f64 / 1e3
     }
 }
 
-impl fmt::Display for Seen {
+impl fmt::Display for Measurement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -48,97 +48,101 @@ impl fmt::Display for Seen {
 }
 
 #[derive(Default)]
-struct Answers {
-    /// Since the stretch began: when each bid was due, and how long it took.
+struct BidLog {
+    /// Scheduled time and latency of each bid in the current interval.
     took: Vec<(Instant, Duration)>,
-    /// Ever, calm or not.
+    /// Bids not accepted, over the whole run.
     refused: u64,
 }
 
-/// Looks at a cluster, and at the pairs that it lets bid there.
-pub(super) struct Watch {
+/// Observes a cluster and the pairs that bid on it.
+pub(super) struct Probe {
     api: Api,
     nodes: Vec<u32>,
-    answers: Arc<Mutex<Answers>>,
-    /// Auctions, and how far their events were read.
-    told: Vec<(String, u64)>,
+    bid_log: Arc<Mutex<BidLog>>,
+    /// Each auction, with the last event read from it.
+    cursors: Vec<(String, u64)>,
 }
 
-impl Watch {
-    pub(super) fn new(api: Api, nodes: Vec<u32>) -> Watch {
-        Watch {
+impl Probe {
+    pub(super) fn new(api: Api, nodes: Vec<u32>) -> Probe {
+        Probe {
             api,
             nodes,
-            answers: Arc::default(),
-            told: Vec::new(),
+            bid_log: Arc::default(),
+            cursors: Vec::new(),
         }
     }
 
-    /// A pair that bids at its pace, in each other's turn, for ever.
-    pub(super) fn bids(&mut self, mut pair: Pair, every: Duration) -> impl Future<Output = ()> + use<> {
-        self.told.push((pair.auction.clone(), 0));
-        let answers = self.answers.clone();
+    /// Returns a future in which `pair` bids forever, once per `every`.
+    pub(super) fn bidder(&mut self, mut pair: BidderPair, every: Duration) -> impl Future<Output = ()> + use<> {
+        self.cursors.push((pair.auction.clone(), 0));
+        let bid_log = self.bid_log.clone();
         async move {
-            let mut turns = interval(every);
+            let mut ticker = interval(every);
             loop {
-                let due = turns.tick().await;
+                let due = ticker.tick().await;
                 let (_, verdict) = pair.bid().await;
-                let (took, mut answers) = (due.elapsed(), answers.lock());
-                answers.took.push((due, took));
-                answers.refused += u64::from(!verdict.is_ok_and(|verdict| verdict.ok));
+                let (took, mut bid_log) = (due.elapsed(), bid_log.lock());
+                bid_log.took.push((due, took));
+                bid_log.refused += u64::from(!verdict.is_ok_and(|verdict| verdict.ok));
             }
         }
     }
 
     pub(super) fn refused(&self) -> u64 {
-        self.answers.lock().refused
+        self.bid_log.lock().refused
     }
 
-    /// The longest time for which an auction's clock stood since this was asked last, ms.
-    pub(super) async fn stood(&mut self) -> Result<u64> {
+    /// The longest total clock stall of any auction since the previous call.
+    pub(super) async fn longest_stall_ms(&mut self) -> Result<u64> {
         let mut longest = 0;
-        for (auction, after) in &mut self.told {
-            let mut stood = 0;
+        for (auction, after) in &mut self.cursors {
+            let mut stalled_ms = 0;
             loop {
                 let events = self.api.events(auction, *after, 1_000).await?.items;
                 *after = events.last().map_or(*after, |last| last.seq);
-                let held = events.iter().filter(|event| event.ty == "held");
-                stood += held.filter_map(|event| event.dms).sum::<u64>();
+                let stalls = events.iter().filter(|event| event.ty == "held");
+                stalled_ms += stalls.filter_map(|event| event.dms).sum::<u64>();
                 if events.len() < 1_000 {
                     break;
                 }
             }
-            longest = stood.max(longest);
+            longest = stalled_ms.max(longest);
         }
         Ok(longest)
     }
 
-    /// What happens from now on, until so many seconds were calm; `None` if they don't come.
-    pub(super) async fn measure(&mut self, seconds: u64) -> Result<Option<Seen>> {
-        self.answers.lock().took.clear();
-        let (began, host, usage) = (Instant::now(), Host::watch(), Usage::now(&[&self.nodes])?);
-        while calm_s(&host.taken()) < seconds {
-            if began.elapsed().as_secs() > LONGER * seconds {
+    /// Measures until `seconds` undisturbed seconds have passed. `None` if that takes too long.
+    pub(super) async fn measure(&mut self, seconds: u64) -> Result<Option<Measurement>> {
+        self.bid_log.lock().took.clear();
+        let (began, steal_monitor, usage) = (Instant::now(), StealMonitor::start(), CpuSnapshot::now(&[&self.nodes])?);
+        while undisturbed_seconds(&steal_monitor.steal_percent()) < seconds {
+            if began.elapsed().as_secs() > MAX_EXTENSION * seconds {
                 return Ok(None);
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
-        let times = calm_times(&self.answers.lock().took, began, &host.taken())?;
+        let times = undisturbed_latencies(&self.bid_log.lock().took, began, &steal_monitor.steal_percent())?;
         let spent = usage.since(&[&self.nodes])?;
-        let (cores, stood) = (spent.groups[0] / spent.seconds, self.stood().await?);
-        Ok(Some(Seen { times, cores, stood }))
+        let (cores, stalled_ms) = (spent.groups[0] / spent.seconds, self.longest_stall_ms().await?);
+        Ok(Some(Measurement {
+            times,
+            cores,
+            stalled_ms,
+        }))
     }
 }
 
-fn calm_s(taken: &[f64]) -> u64 {
-    (0..taken.len()).filter(|second| is_calm(taken, *second)).count() as u64
+fn undisturbed_seconds(steal: &[f64]) -> u64 {
+    (0..steal.len()).filter(|second| is_undisturbed(steal, *second)).count() as u64
 }
 
-/// What bids took that were due in calm seconds, µs, by what the host took in each second since `began`.
-fn calm_times(bids: &[(Instant, Duration)], began: Instant, taken: &[f64]) -> Result<Histogram<u64>> {
+/// Latencies of the bids scheduled in undisturbed seconds. `steal` has one value per second since `began`.
+fn undisturbed_latencies(bids: &[(Instant, Duration)], began: Instant, steal: &[f64]) -> Result<Histogram<u64>> {
     let mut times = Histogram::new_with_bounds(1, 60_000_000, 3)?;
     for (due, took) in bids {
-        if is_calm(taken, (*due - began).as_secs() as usize) {
+        if is_undisturbed(steal, (*due - began).as_secs() as usize) {
             times.saturating_record(took.as_micros() as u64);
         }
     }
@@ -151,23 +155,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_the_host_disturbed_is_left_out() {
+    fn only_seconds_with_steal_time_are_excluded() {
         let began = Instant::now();
-        // One bid a second; the second of them is slow.
+        // One bid per second. The second bid is slow.
         let bid = |(second, ms)| (began + Duration::from_secs(second), Duration::from_millis(ms));
         let bids = [(0, 2), (1, 90), (2, 2), (3, 2)].map(bid);
-        // what the host took | seconds that count, whether the slow bid does
-        for (taken, many, slow) in [
+        // steal time per second; seconds that count; whether the slow bid counts
+        for (steal, many, slow) in [
             ([0.0, 0.0, 0.0, 0.0], 4, true),
             ([0.0, 0.0, 0.0, 30.0], 3, true),
             ([0.0, 30.0, 0.0, 0.0], 2, false),
             ([30.0, 0.0, 0.0, 0.0], 2, false),
         ] {
-            let times = calm_times(&bids, began, &taken).unwrap();
+            let times = undisturbed_latencies(&bids, began, &steal).unwrap();
             assert_eq!(
-                (calm_s(&taken), times.len(), times.max() > 80_000),
+                (undisturbed_seconds(&steal), times.len(), times.max() > 80_000),
                 (many, many, slow),
-                "{taken:?}"
+                "{steal:?}"
             );
         }
     }

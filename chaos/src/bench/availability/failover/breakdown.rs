@@ -1,11 +1,10 @@
-//! Where the time of a failover went, by the nodes' own logs: when the survivors noticed the end, when a replica stood, when
-//! one was in office. What is left until the acceptance is the edges' part and the client's.
+//! Splits a failover into phases, from the surviving nodes' logs. The remainder is spent in the edges and the client.
 //!
 //! ```text
-//!   kill --noticed--> a survivor's log: its process has ended --stood--> an election --office--> in office --answer--> accepted
+//!   kill --> failure detected --> first campaign --> leader epoch begins --> bid accepted
 //! ```
 //!
-//! Nodes and harness share one machine and its wall clock; only differences of a few seconds are taken of it.
+//! The nodes and the harness share one wall clock, and only differences of a few seconds are used.
 
 use anyhow::{Context as _, Result};
 use std::{
@@ -18,90 +17,89 @@ use std::{
 
 const DAY_MS: f64 = 86_400_000.0;
 
-/// Where the logs end now, and what the wall clock says.
-pub(super) struct Mark {
+/// The end of each log and the time of day, just before a kill.
+pub(super) struct LogMark {
     wall_ms: f64,
-    /// (node, its log, where it ends)
+    /// (node, log file, length)
     ends: Vec<(u64, PathBuf, u64)>,
 }
 
-/// What the logs say of one shard; all in ms after the mark.
+/// One shard's election. Times are milliseconds after the mark.
 #[derive(Clone, Copy, Default, PartialEq, Debug)]
-pub(super) struct OfShard {
-    /// First candidate, and how many stood until the office.
-    pub(super) stood: Option<f64>,
-    pub(super) stands: u32,
-    pub(super) office: Option<f64>,
-    /// Whose office that was.
+pub(super) struct Election {
+    pub(super) first_campaign: Option<f64>,
+    pub(super) campaigns: u32,
+    pub(super) first_epoch: Option<f64>,
+    /// The leader of the first new epoch.
     pub(super) leader: Option<u64>,
-    /// Offices that began: more than one, and leadership was lost again.
-    pub(super) offices: u32,
+    /// Leader epochs that began. More than one means that leadership was lost again.
+    pub(super) epochs: u32,
 }
 
-/// What the logs say of a failover.
+/// The phases of one failover.
 #[derive(Default, PartialEq, Debug)]
-pub(super) struct Account {
-    /// First and last survivor to see that the node is gone.
-    pub(super) noticed: Option<(f64, f64)>,
-    pub(super) shards: BTreeMap<u32, OfShard>,
+pub(super) struct Breakdown {
+    /// When the first and the last survivor detected the failure.
+    pub(super) detected: Option<(f64, f64)>,
+    pub(super) shards: BTreeMap<u32, Election>,
 }
 
-impl Mark {
-    /// Of these logs, now.
-    pub(super) fn now(logs: Vec<(u64, PathBuf)>) -> Result<Mark> {
+impl LogMark {
+    pub(super) fn now(logs: Vec<(u64, PathBuf)>) -> Result<LogMark> {
         let ends = logs.into_iter().map(|(node, log)| {
             let end = std::fs::metadata(&log).with_context(|| format!("{}", log.display()))?;
             Ok((node, log, end.len()))
         });
-        Ok(Mark {
+        Ok(LogMark {
             ends: ends.collect::<Result<_>>()?,
             wall_ms: SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs_f64() * 1e3 % DAY_MS,
         })
     }
 
-    /// What was logged since.
-    pub(super) fn account(&self) -> Result<Account> {
-        let mut account = Account::default();
+    /// Parses what was logged since the mark.
+    pub(super) fn breakdown(&self) -> Result<Breakdown> {
+        let mut breakdown = Breakdown::default();
         for (node, log, end) in &self.ends {
             let mut text = String::new();
             let mut file = File::open(log)?;
             file.seek(SeekFrom::Start(*end))?;
             file.read_to_string(&mut text)?;
-            text.lines().for_each(|line| account.take(*node, line, self.wall_ms));
+            text.lines()
+                .for_each(|line| breakdown.add_line(*node, line, self.wall_ms));
         }
-        Ok(account)
+        Ok(breakdown)
     }
 }
 
-impl Account {
-    fn take(&mut self, node: u64, line: &str, wall_ms: f64) {
+impl Breakdown {
+    fn add_line(&mut self, node: u64, line: &str, wall_ms: f64) {
         let Some(at) = time_of_day(line) else { return };
         let at = (at - wall_ms).rem_euclid(DAY_MS);
         if line.contains("a node's process has ended") || line.contains("a node is lost") {
-            let (first, last) = self.noticed.unwrap_or((at, at));
-            self.noticed = Some((first.min(at), last.max(at)));
+            let (first, last) = self.detected.unwrap_or((at, at));
+            self.detected = Some((first.min(at), last.max(at)));
             return;
         }
         let Some(shard) = field(line, "shard=") else { return };
-        let stands = line.contains("stands for election") || line.contains("inherits from a leader");
-        let office = line.contains(": in office");
-        if !stands && !office {
+        let is_campaign = line.contains("stands for election") || line.contains("inherits from a leader");
+        let is_new_epoch = line.contains(": in office");
+        if !is_campaign && !is_new_epoch {
             return;
         }
-        let of = self.shards.entry(shard).or_default();
+        let election = self.shards.entry(shard).or_default();
         let first = |known: Option<f64>| Some(known.map_or(at, |known| known.min(at)));
-        if stands {
-            (of.stood, of.stands) = (first(of.stood), of.stands + 1);
+        if is_campaign {
+            (election.first_campaign, election.campaigns) = (first(election.first_campaign), election.campaigns + 1);
         } else {
-            if of.office.is_none_or(|known| at < known) {
-                of.leader = Some(node);
+            if election.first_epoch.is_none_or(|known| at < known) {
+                election.leader = Some(node);
             }
-            (of.office, of.offices) = (first(of.office), of.offices + 1);
+            (election.first_epoch, election.epochs) = (first(election.first_epoch), election.epochs + 1);
         }
     }
 }
 
-/// The time of day, ms, of a line that begins like `2026-11-22T20:41:11.802311Z`.
+/// The time of day in milliseconds, from a line that begins like `2026-11-22T20:41:11.802311Z`.
 fn time_of_day(line: &str) -> Option<f64> {
     let (clock, _) = line.split_once('T')?.1.split_once('Z')?;
     let mut parts = clock.split(':').map(|part| part.parse::<f64>().ok());
@@ -119,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_of_the_nodes_become_an_account() {
+    fn parses_phases_from_node_logs() {
         let lines = "2026-11-22T23:59:59.900000Z  INFO raft_store::pulse: a node's process has ended node=1\n\
             2026-11-22T23:59:59.912000Z  INFO raft_store::pulse: a node's process has ended node=1\n\
             2026-11-22T23:59:59.915500Z  INFO raft_store::pulse::rounds: inherits from a leader that has ended shard=7\n\
@@ -128,14 +126,26 @@ mod tests {
             2026-11-23T00:00:00.040000Z  INFO raft_store::clock::proposer::reign: out of office shard=7 term=3 turn=0\n\
             2026-11-23T00:00:00.041000Z  INFO raft_store::clock::proposer::reign: in office shard=7 term=4 turn=0 base=12\n\
             thread 'main' has said something else entirely";
-        let mut account = Account::default();
-        lines.lines().for_each(|line| account.take(2, line, DAY_MS - 110.0));
+        let mut breakdown = Breakdown::default();
+        lines
+            .lines()
+            .for_each(|line| breakdown.add_line(2, line, DAY_MS - 110.0));
         let round = |ms: f64| ms.round();
-        assert_eq!(account.noticed.map(|(a, b)| (round(a), round(b))), Some((10.0, 22.0)));
-        let of = account.shards[&7];
-        assert_eq!((of.stood.map(round), of.stands), (Some(26.0), 2));
-        assert_eq!((of.office.map(round), of.offices), (Some(141.0), 2), "across midnight");
-        assert_eq!(of.leader, Some(2));
-        assert_eq!(account.shards.len(), 1);
+        assert_eq!(
+            breakdown.detected.map(|(a, b)| (round(a), round(b))),
+            Some((10.0, 22.0))
+        );
+        let election = breakdown.shards[&7];
+        assert_eq!(
+            (election.first_campaign.map(round), election.campaigns),
+            (Some(26.0), 2)
+        );
+        assert_eq!(
+            (election.first_epoch.map(round), election.epochs),
+            (Some(141.0), 2),
+            "across midnight"
+        );
+        assert_eq!(election.leader, Some(2));
+        assert_eq!(breakdown.shards.len(), 1);
     }
 }

@@ -1,8 +1,7 @@
-//! Samples of one run or of several, and the figures of all of them.
+//! Aggregates the failover samples of one or more runs.
 //!
-//! A hundred kills take longer than anyone wants to have the machine to oneself: with a file, runs are pieces of one
-//! measurement. It holds a line of JSON for each sample and one for each run, so that quantiles are of the samples, never of
-//! quantiles.
+//! A hundred kills take a long time, so a measurement can be split into runs that share a file. The file has a JSON
+//! line for each sample and each run, so that quantiles are computed over all samples.
 
 use anyhow::{Context as _, Result, ensure};
 use serde::{Deserialize, Serialize};
@@ -13,27 +12,31 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// One shard's failover: moments in ms after the kill.
+/// One shard's failover. Times are milliseconds after the kill, and field names are keys of the samples file.
 #[derive(Clone, Serialize, Deserialize, Debug, Default)]
 pub(super) struct Sample {
     pub(super) shard: u32,
-    /// The first acceptance that was called after the kill.
+    /// When the first bid sent after the kill was accepted.
     pub(super) ms: f64,
-    /// The last survivor had seen the end of the process.
+    /// When the last survivor detected the failure.
     pub(super) noticed: Option<f64>,
+    /// When the first campaign began.
     pub(super) stood: Option<f64>,
+    /// Number of campaigns.
     pub(super) stands: u32,
+    /// When the first new leader epoch began.
     pub(super) office: Option<f64>,
+    /// Number of new leader epochs.
     pub(super) offices: u32,
-    /// Who leads now.
+    /// The new leader.
     pub(super) leader: Option<u64>,
-    /// The bid under way at the kill was answered.
+    /// When the bid in flight at the kill got its response.
     pub(super) freed: Option<f64>,
-    /// The accepted bid was called.
+    /// When the accepted bid was sent.
     pub(super) called: f64,
-    /// Who answered that bid under way, and this one.
+    /// The edges that responded to the bid in flight and to the accepted bid.
     pub(super) edges: [Option<u64>; 2],
-    /// More than 0: beyond what G5 allows.
+    /// How far the clock advanced too much, lost too much (`given`) or drifted (`outran`). Positive values violate G5.
     pub(super) eaten: Option<f64>,
     pub(super) given: Option<f64>,
     pub(super) outran: Option<f64>,
@@ -53,8 +56,8 @@ impl fmt::Display for Sample {
         let at = |ms: Option<f64>| ms.map_or("-".into(), |ms| format!("{ms:.0}"));
         write!(
             f,
-            "shard {} after {:.0} ms: noticed {}, stood {} ({} times), node {} in office {} ({} times), the bid under way answered {}, \
-             the next called {:.0}, by nodes {:?}{}",
+            "shard {} after {:.0} ms: detected {}, campaign {} ({} times), node {} leads {} ({} epochs), in-flight bid answered {}, \
+             next bid sent {:.0}, via nodes {:?}{}",
             self.shard,
             self.ms,
             at(self.noticed),
@@ -66,12 +69,12 @@ impl fmt::Display for Sample {
             at(self.freed),
             self.called,
             self.edges,
-            if self.breaks_g5() { "; G5 is broken" } else { "" },
+            if self.breaks_g5() { "; violates G5" } else { "" },
         )
     }
 }
 
-/// One run.
+/// The totals of one run.
 #[derive(Serialize, Deserialize, Debug, Default)]
 struct Run {
     kills: usize,
@@ -81,43 +84,43 @@ struct Run {
 
 #[derive(Serialize, Deserialize)]
 enum Line {
-    /// Of how many shards all runs in this file are.
+    /// The number of shards, which all runs in a file must share.
     Of(u32),
     Sample(Box<Sample>),
     Run(Run),
 }
 
-/// All samples so far.
+/// The samples of this run and of earlier ones in the same file.
 #[derive(Default)]
-pub(super) struct Sum {
+pub(super) struct Summary {
     file: Option<PathBuf>,
     shards: u32,
     samples: Vec<Sample>,
     runs: Vec<Run>,
-    /// Lines that the file hasn't yet.
+    /// Lines not yet written to the file.
     new: Vec<Line>,
 }
 
-impl Sum {
-    /// Those of a file, if one is named; it must be of as many shards.
-    pub(super) fn open(file: Option<&Path>, shards: u32) -> Result<Sum> {
-        let mut sum = Sum {
+impl Summary {
+    /// Loads earlier runs from `file`, if it exists. They must have the same number of shards.
+    pub(super) fn open(file: Option<&Path>, shards: u32) -> Result<Summary> {
+        let mut summary = Summary {
             file: file.map(Path::to_path_buf),
             shards,
-            ..Sum::default()
+            ..Summary::default()
         };
         let Some(file) = file.filter(|file| file.exists()) else {
-            sum.new.push(Line::Of(shards));
-            return Ok(sum);
+            summary.new.push(Line::Of(shards));
+            return Ok(summary);
         };
         for line in fs::read_to_string(file)?.lines() {
             match serde_json::from_str(line).with_context(|| format!("{}: {line}", file.display()))? {
-                Line::Of(of) => ensure!(of == shards, "{} is of {of} shards", file.display()),
-                Line::Sample(sample) => sum.samples.push(*sample),
-                Line::Run(run) => sum.runs.push(run),
+                Line::Of(of) => ensure!(of == shards, "{} has runs with {of} shards", file.display()),
+                Line::Sample(sample) => summary.samples.push(*sample),
+                Line::Run(run) => summary.runs.push(run),
             }
         }
-        Ok(sum)
+        Ok(summary)
     }
 
     pub(super) fn add(&mut self, samples: Vec<Sample>) {
@@ -125,7 +128,7 @@ impl Sum {
         self.samples.extend(samples);
     }
 
-    /// Ends this run: only now are its samples in the file, with what it lost.
+    /// Appends this run to the file and returns the figures over all runs.
     pub(super) fn close(mut self, kills: usize, acked: usize, acked_lost: usize) -> Result<serde_json::Value> {
         let run = || Run {
             kills,
@@ -174,7 +177,7 @@ impl Sum {
     }
 }
 
-/// The value at a quantile of sorted times: one that was seen, the larger one between two.
+/// A quantile of sorted values, rounding the rank up.
 fn rank(times: &[f64], quantile: f64) -> Option<f64> {
     let last = times.len().checked_sub(1)?;
     let at = times.get((last as f64 * quantile).ceil() as usize)?;
@@ -199,10 +202,10 @@ mod tests {
     fn runs_add_up_in_a_file_and_quantiles_are_of_samples() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("sum");
-        let mut one = Sum::open(Some(&file), 16).unwrap();
+        let mut one = Summary::open(Some(&file), 16).unwrap();
         one.add((1..=99).map(|n| sample(f64::from(n), -1.0)).collect());
         one.close(2, 1_000, 0).unwrap();
-        let mut two = Sum::open(Some(&file), 16).unwrap();
+        let mut two = Summary::open(Some(&file), 16).unwrap();
         two.add(vec![sample(1_000.0, 0.5), sample(2_000.0, -3.0)]);
         let figures = two.close(1, 500, 1).unwrap();
         for (key, value) in [
@@ -218,6 +221,6 @@ mod tests {
         ] {
             assert_eq!(figures[key].as_f64(), Some(value), "{key}");
         }
-        assert!(Sum::open(Some(&file), 128).is_err(), "another cluster's");
+        assert!(Summary::open(Some(&file), 128).is_err(), "a different number of shards");
     }
 }

@@ -1,13 +1,13 @@
-//! Nodes are drained one after the other under bids, as an operator does it; then each is restarted.
+//! Drains and resumes each node in turn under load, then does a rolling restart.
 //!
 //! ```text
-//!   base --> drain 1: leaderships leave, resume: they come home --> drain 2 … --> SIGTERM, start, ready: 1, 2, 3
+//!   baseline --> drain 1 (leadership leaves), resume 1 (it returns) --> drain 2 … --> SIGTERM, start, ready: 1, 2, 3
 //! ```
 //!
-//! `leaderships_ms` is from the operator's request until some other node's page shows that the drained one leads nothing.
+//! `leaderships_ms` is the time from the drain request until another node reports that the drained node leads no shard.
 
-use super::{Console, Crowd, Load, PATIENCE, Sum, base, led};
-use crate::{bench::fresh, harness::cluster::Cluster};
+use super::{AdminClient, Bidders, LoadOptions, STEP_TIMEOUT, Totals, measure_baseline, wait_for_leaders};
+use crate::{bench::start_cluster, harness::cluster::Cluster};
 use anyhow::{Result, ensure};
 use client::Api;
 use serde_json::{Value, json};
@@ -16,121 +16,121 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How hard, how often.
+/// Options of `chaos bench drain`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct DrainOptions {
     #[command(flatten)]
-    load: Load,
-    /// Each node is drained so many times.
+    load: LoadOptions,
+    /// How many times each node is drained.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=100))]
     rounds: u64,
-    /// Undisturbed time before.
+    /// Seconds of baseline measurement.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
     base: u64,
     /// Rolling restarts after the drains.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(0..=1000))]
     restarts: u64,
-    /// The next restart doesn't wait until the node before it leads again (a minute): for hunting what is rare.
+    /// Restart the next node without waiting about a minute for leadership to return. Useful for finding rare failures.
     #[arg(long)]
     hasty: bool,
 }
 
-/// A bid that was under way while leaderships went is answered by then.
-const AFTER: Duration = Duration::from_millis(300);
-/// Between two disturbances.
-const QUIET: Duration = Duration::from_secs(1);
+/// Time for bids in flight during a leadership transfer to complete.
+const DRAIN_TIME: Duration = Duration::from_millis(300);
+/// Pause between two operations.
+const PAUSE: Duration = Duration::from_secs(1);
 
-/// Runs it; the figures as JSON.
+/// Runs the benchmark and returns its results as JSON.
 pub(crate) async fn drain(options: &DrainOptions) -> Result<Value> {
     let load = &options.load;
-    let (dir, mut cluster, api) = fresh(load.shards).await?;
-    let crowd = Crowd::start(&api, load, options.base + (options.rounds + options.restarts) * 240).await?;
-    led(&api, 0, load.shards, everyone).await?;
-    let console = Console::at(&api)?;
-    let (undisturbed, mut figures) = base(&cluster, &crowd, options.base).await?;
-    let (mut drains, mut homes, mut restarts) = (Sum::default(), Sum::default(), Sum::default());
+    let (dir, mut cluster, api) = start_cluster(load.shards).await?;
+    let bidders = Bidders::start(&api, load, options.base + (options.rounds + options.restarts) * 240).await?;
+    wait_for_leaders(&api, 0, load.shards, all_nodes_lead).await?;
+    let admin = AdminClient::at(&api)?;
+    let (baseline, mut figures) = measure_baseline(&cluster, &bidders, options.base).await?;
+    let (mut drains, mut resumes, mut restarts) = (Totals::default(), Totals::default(), Totals::default());
     for _ in 0..options.rounds {
         for node in 1..=3 {
-            one(&console, &api, &crowd, load, node, [&mut drains, &mut homes]).await?;
+            drain_and_resume(&admin, &api, &bidders, load, node, [&mut drains, &mut resumes]).await?;
         }
     }
     for node in (0..options.restarts).flat_map(|_| 1..=3) {
-        restart(&mut cluster, &api, &crowd, options, node, &mut restarts).await?;
+        restart(&mut cluster, &api, &bidders, options, node, &mut restarts).await?;
     }
-    let (acked, lost) = crowd.end(&api).await?;
+    let (acked, lost) = bidders.end(&api).await?;
     let panics = cluster.panics();
     ensure!(panics.is_empty(), "a node panicked: {panics:?}");
     drop((cluster, dir));
-    let told = json!({
+    let summary = json!({
         "bench": "drain", "rate": load.rate, "pairs": load.pairs, "shards": load.shards,
         "drains": drains.took.len(), "leaderships_ms": drains.took_ms(1.0), "leaderships_ms_p50": drains.took_ms(0.5),
         "acked": acked, "acked_lost": lost,
     });
-    super::put(&mut figures, "", told);
-    super::put(&mut figures, "", drains.figures());
-    super::put(&mut figures, "base_", super::felt_figures(&undisturbed));
-    super::put(&mut figures, "home_", homes.figures());
-    super::put(&mut figures, "restart_", restarts.figures());
+    super::insert_prefixed(&mut figures, "", summary);
+    super::insert_prefixed(&mut figures, "", drains.figures());
+    super::insert_prefixed(&mut figures, "base_", super::window_figures(&baseline));
+    super::insert_prefixed(&mut figures, "home_", resumes.figures());
+    super::insert_prefixed(&mut figures, "restart_", restarts.figures());
     Ok(figures)
 }
 
-fn everyone(leads: &BTreeMap<u64, usize>) -> bool {
+fn all_nodes_lead(leads: &BTreeMap<u64, usize>) -> bool {
     leads.len() == 3
 }
 
-/// The place of a node that tells what became of another.
-fn witness(node: u64) -> usize {
+/// The index of a node other than `node`, from which to observe it.
+fn observer(node: u64) -> usize {
     (node % 3) as usize
 }
 
-/// One node is told to stop, is started, and leads again.
+/// Restarts one node gracefully and, unless `--hasty` is set, waits until it leads shards again.
 async fn restart(
     cluster: &mut Cluster,
     api: &Api,
-    crowd: &Crowd,
+    bidders: &Bidders,
     options: &DrainOptions,
     node: u64,
-    restarts: &mut Sum,
+    restarts: &mut Totals,
 ) -> Result<()> {
     let from = Instant::now();
-    cluster.stop(node, PATIENCE).await?;
+    cluster.stop(node, STEP_TIMEOUT).await?;
     let stopped = from.elapsed();
     cluster.spawn(node)?;
-    cluster.ready(node, api, PATIENCE).await?;
+    cluster.ready(node, api, STEP_TIMEOUT).await?;
     let ready = from.elapsed();
-    tokio::time::sleep(QUIET).await;
-    let felt = crowd.felt(from, Instant::now())?;
-    tracing::info!(node, ?stopped, ?ready, stalls = ?felt.stalls, worst = ?felt.worst, errors = ?felt.errors, "restarted");
-    restarts.take(felt, ready)?;
+    tokio::time::sleep(PAUSE).await;
+    let stats = bidders.window(from, Instant::now())?;
+    tracing::info!(node, ?stopped, ?ready, stalls = ?stats.stalls, worst = ?stats.worst, errors = ?stats.errors, "restarted");
+    restarts.add(stats, ready)?;
     if !options.hasty {
-        let back = led(api, witness(node), options.load.shards, everyone).await? - from;
-        tracing::info!(node, ?back, "everyone leads again");
+        let back = wait_for_leaders(api, observer(node), options.load.shards, all_nodes_lead).await? - from;
+        tracing::info!(node, ?back, "all nodes lead again");
     }
     Ok(())
 }
 
-/// One node gives its leaderships away, and gets them again.
-async fn one(
-    console: &Console,
+/// Drains one node, then resumes it.
+async fn drain_and_resume(
+    admin: &AdminClient,
     api: &Api,
-    crowd: &Crowd,
-    load: &Load,
+    bidders: &Bidders,
+    load: &LoadOptions,
     node: u64,
-    [drains, homes]: [&mut Sum; 2],
+    [drains, resumes]: [&mut Totals; 2],
 ) -> Result<()> {
     let from = Instant::now();
-    console.change(json!({"kind": "drain", "node": node})).await?;
-    let done = led(api, witness(node), load.shards, |leads| !leads.contains_key(&node)).await?;
-    tokio::time::sleep(AFTER).await;
-    let felt = crowd.felt(from, done + AFTER)?;
-    tracing::info!(node, ms = (done - from).as_millis() as u64, stalls = ?felt.stalls, errors = ?felt.errors, "drained");
-    drains.take(felt, done - from)?;
-    tokio::time::sleep(QUIET).await;
+    admin.change(json!({"kind": "drain", "node": node})).await?;
+    let done = wait_for_leaders(api, observer(node), load.shards, |leads| !leads.contains_key(&node)).await?;
+    tokio::time::sleep(DRAIN_TIME).await;
+    let stats = bidders.window(from, done + DRAIN_TIME)?;
+    tracing::info!(node, ms = (done - from).as_millis() as u64, stalls = ?stats.stalls, errors = ?stats.errors, "drained");
+    drains.add(stats, done - from)?;
+    tokio::time::sleep(PAUSE).await;
     let from = Instant::now();
-    console.change(json!({"kind": "resume", "node": node})).await?;
-    let done = led(api, witness(node), load.shards, everyone).await?;
-    tokio::time::sleep(QUIET).await;
-    let felt = crowd.felt(from, Instant::now())?;
-    tracing::info!(node, ms = (done - from).as_millis() as u64, stalls = ?felt.stalls, errors = ?felt.errors, "home again");
-    homes.take(felt, done - from)
+    admin.change(json!({"kind": "resume", "node": node})).await?;
+    let done = wait_for_leaders(api, observer(node), load.shards, all_nodes_lead).await?;
+    tokio::time::sleep(PAUSE).await;
+    let stats = bidders.window(from, Instant::now())?;
+    tracing::info!(node, ms = (done - from).as_millis() as u64, stalls = ?stats.stalls, errors = ?stats.errors, "resumed");
+    resumes.add(stats, done - from)
 }

@@ -1,17 +1,17 @@
-//! The peers as processes: started in a folder of their own, ready when they say so, ended with us.
+//! Starts etcd and BullMQ as child processes, and runs their load generators.
 //!
 //! ```text
-//!   here --> etcd x 3                       here --> redis-server, worker.mjs
-//!        '-> load --endpoints … --> leader       '-> load.mjs --> redis <--> worker
+//!   harness --> etcd x 3                       harness --> redis-server, worker.mjs
+//!           '-> load --endpoints … --> leader          '-> load.mjs --> redis <--> worker
 //! ```
 //!
-//! A load program says `from` and `until` on a line each around its measured time: between them the servers' CPU is read.
-//! Nothing is installed here: what is missing is named, with what to do about it.
+//! A load generator prints `from` and `until` around its measured interval, and the servers' CPU time is read at those
+//! lines. Nothing is installed here: the error for a missing program says how to get it.
 
 use crate::harness::{
     cluster,
-    process::{Talker, tied},
-    resource_usage::{Spent, Usage},
+    process::{LineProcess, supervised_command},
+    resource_usage::{CpuSnapshot, CpuTime},
 };
 use anyhow::{Context as _, Result, ensure};
 use client::Dice;
@@ -27,12 +27,11 @@ use tokio::{
     process::{Child, Command},
 };
 
-/// A server that takes longer than this to be ready has failed.
-const START: Duration = Duration::from_secs(30);
-/// A load program may take this much longer than what it measures.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// How much longer than its measured interval a load generator may take.
 const SLACK: Duration = Duration::from_secs(60);
 
-/// What is needed, and where it is.
+/// Paths and versions of the baselines' programs.
 #[derive(Debug, Default)]
 pub(super) struct Tools {
     etcd: PathBuf,
@@ -43,7 +42,7 @@ pub(super) struct Tools {
 }
 
 impl Tools {
-    /// Looks for everything at once; the error names all that is missing.
+    /// Locates all programs. The error lists every one that is missing.
     pub(super) fn find(peers: &Path) -> Result<Tools> {
         let (etcd, load, bullmq) = (peers.join("bin/etcd"), peers.join("bin/load"), peers.join("bullmq"));
         let mut missing = Vec::new();
@@ -65,21 +64,21 @@ impl Tools {
         let etcd_version = version(&etcd);
         ensure!(
             missing.is_empty(),
-            "what the peers need isn't there:\n  {}",
+            "missing programs for the baselines:\n  {}",
             missing.join("\n  ")
         );
         Ok(Tools {
-            // They are started in other folders.
+            // Absolute paths do not depend on a child's working directory.
             etcd: etcd.canonicalize()?,
             load: load.canonicalize()?,
             bullmq: bullmq.canonicalize()?,
-            etcd_version: etcd_version.context("etcd doesn't say its version")?,
+            etcd_version: etcd_version.context("etcd --version failed")?,
             redis_version: redis_version.unwrap_or_default(),
         })
     }
 }
 
-/// The first line of what a program says of its version.
+/// The first line of a program's `--version` output.
 fn version(program: impl AsRef<OsStr>) -> Option<String> {
     let out = std::process::Command::new(program).arg("--version").output().ok()?;
     let text = String::from_utf8_lossy(&out.stdout);
@@ -87,22 +86,22 @@ fn version(program: impl AsRef<OsStr>) -> Option<String> {
     Some(line.trim().to_owned())
 }
 
-/// A server that runs.
-pub(super) trait Peer {
-    /// Processes that do the work.
+/// A running system to compare with.
+pub(super) trait Baseline {
+    /// Its server processes.
     fn pids(&self) -> Vec<u32>;
-    /// Its load program, but for clients, payload and time.
+    /// Its load generator, without the arguments for clients, payload and duration.
     fn load(&self) -> Command;
-    /// What the load program calls its rate.
+    /// The JSON key under which the load generator reports its rate.
     fn rate(&self) -> &'static str;
 }
 
-/// Three members on loopback.
+/// An etcd cluster of three members on loopback.
 pub(super) struct Etcd {
     members: Vec<Child>,
     urls: Vec<String>,
     load: PathBuf,
-    /// That its clients share.
+    /// Number of connections that the clients share.
     connections: usize,
 }
 
@@ -116,13 +115,13 @@ impl Etcd {
         let all = all.collect::<Vec<_>>().join(",");
         let mut members = Vec::new();
         for (n, ((url, peer), health)) in urls.iter().zip(&peers).zip(&health).enumerate() {
-            let mut command = tied(&tools.etcd);
+            let mut command = supervised_command(&tools.etcd);
             command
                 .args(["--name", &format!("m{n}"), "--log-level", "warn"])
                 .arg("--data-dir")
                 .arg(dir.join(format!("m{n}")))
                 .args(["--listen-client-urls", url, "--advertise-client-urls", url])
-                // Its advice for production: gRPC on a port of its own is the faster server.
+                // As etcd recommends for production: a port of its own makes gRPC faster.
                 .args(["--listen-client-http-urls", health])
                 .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])
                 .args(["--initial-cluster", &all, "--initial-cluster-token", "bench"]);
@@ -136,19 +135,21 @@ impl Etcd {
         };
         for (n, url) in health.iter().enumerate() {
             let log = dir.join(format!("m{n}.log"));
-            healthy(url).await.with_context(|| format!("etcd: {}", tail(&log)))?;
+            wait_until_healthy(url)
+                .await
+                .with_context(|| format!("etcd: {}", tail(&log)))?;
         }
         Ok(etcd)
     }
 }
 
-impl Peer for Etcd {
+impl Baseline for Etcd {
     fn pids(&self) -> Vec<u32> {
         self.members.iter().filter_map(Child::id).collect()
     }
 
     fn load(&self) -> Command {
-        let mut command = tied(&self.load);
+        let mut command = supervised_command(&self.load);
         command.args(["--endpoints", &self.urls.join(",")]);
         command.args(["--connections", &self.connections.to_string()]);
         command
@@ -159,18 +160,18 @@ impl Peer for Etcd {
     }
 }
 
-/// A Redis that syncs each write, and the queue's one worker.
+/// A Redis that fsyncs every write, and one BullMQ worker.
 pub(super) struct Bullmq {
     redis: Child,
-    worker: Talker,
+    worker: LineProcess,
     port: u16,
-    folder: PathBuf,
+    scripts: PathBuf,
 }
 
 impl Bullmq {
     pub(super) async fn start(tools: &Tools, dir: &Path) -> Result<Bullmq> {
         let port = free_ports(1)?[0];
-        let mut command = tied("redis-server");
+        let mut command = supervised_command("redis-server");
         command
             .args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--daemonize", "no"])
             .args(["--appendonly", "yes", "--appendfsync", "always", "--save", ""])
@@ -178,26 +179,29 @@ impl Bullmq {
             .arg(dir);
         let redis = spawn(command, &dir.join("redis.log"))?;
         let log = dir.join("redis.log");
-        listens(port)
+        wait_for_port(port)
             .await
             .with_context(|| format!("redis-server: {}", tail(&log)))?;
-        let mut command = tied("node");
+        let mut command = supervised_command("node");
         command
             .arg(tools.bullmq.join("worker.mjs"))
             .args(["--port", &port.to_string()]);
-        let mut worker = Talker::start(command)?;
-        worker.expect("ready", START).await.context("the queue's worker")?;
-        let folder = tools.bullmq.clone();
+        let mut worker = LineProcess::start(command)?;
+        worker
+            .expect("ready", START_TIMEOUT)
+            .await
+            .context("the queue's worker")?;
+        let scripts = tools.bullmq.clone();
         Ok(Bullmq {
             redis,
             worker,
             port,
-            folder,
+            scripts,
         })
     }
 }
 
-impl Peer for Bullmq {
+impl Baseline for Bullmq {
     fn pids(&self) -> Vec<u32> {
         [&self.redis, &self.worker.child]
             .into_iter()
@@ -206,9 +210,9 @@ impl Peer for Bullmq {
     }
 
     fn load(&self) -> Command {
-        let mut command = tied("node");
+        let mut command = supervised_command("node");
         command
-            .arg(self.folder.join("load.mjs"))
+            .arg(self.scripts.join("load.mjs"))
             .args(["--port", &self.port.to_string()]);
         command
     }
@@ -218,22 +222,27 @@ impl Peer for Bullmq {
     }
 }
 
-/// Runs a peer's load program; its figures, and what the servers spent while it measured.
-pub(super) async fn load(peer: &impl Peer, clients: usize, payload: usize, seconds: u64) -> Result<(Value, Spent)> {
-    let mut command = peer.load();
+/// Runs a baseline's load generator. Returns its results and the CPU time used during its measured interval.
+pub(super) async fn load(
+    baseline: &impl Baseline,
+    clients: usize,
+    payload: usize,
+    seconds: u64,
+) -> Result<(Value, CpuTime)> {
+    let mut command = baseline.load();
     for (name, value) in [("--clients", clients), ("--payload", payload)] {
         command.args([name, &value.to_string()]);
     }
     command.args(["--seconds", &seconds.to_string()]);
-    let mut program = Talker::start(command)?;
-    let (servers, load) = (peer.pids(), [program.pid()?]);
+    let mut program = LineProcess::start(command)?;
+    let (servers, load) = (baseline.pids(), [program.pid()?]);
     let groups: [&[u32]; 2] = [&servers, &load];
     program.expect("from", SLACK).await?;
-    let before = Usage::now(&groups)?;
+    let before = CpuSnapshot::now(&groups)?;
     program.expect("until", SLACK + Duration::from_secs(seconds)).await?;
     let spent = before.since(&groups)?;
     let figures = serde_json::from_str(&program.line(SLACK).await?)?;
-    ensure!(program.child.wait().await?.success(), "the load failed");
+    ensure!(program.child.wait().await?.success(), "the load generator failed");
     Ok((figures, spent))
 }
 
@@ -244,7 +253,7 @@ fn spawn(mut command: Command, log: &Path) -> Result<Child> {
     command.spawn().context(name)
 }
 
-/// The end of a log, for whoever reads why something didn't start.
+/// The last lines of a log, for error messages.
 fn tail(log: &Path) -> String {
     let text = std::fs::read_to_string(log).unwrap_or_default();
     let lines: Vec<&str> = text.lines().collect();
@@ -253,29 +262,32 @@ fn tail(log: &Path) -> String {
 
 fn free_ports(count: usize) -> Result<Vec<u16>> {
     let seed = u64::from(std::process::id()) << 32 | u64::from(std::time::UNIX_EPOCH.elapsed()?.subsec_nanos());
-    let mut dice = Dice::new(seed);
+    let mut rng = Dice::new(seed);
     let mut ports = BTreeSet::new();
     while ports.len() < count {
-        ports.insert(cluster::tcp(&mut dice)?);
+        ports.insert(cluster::free_tcp_port(&mut rng)?);
     }
     Ok(ports.into_iter().collect())
 }
 
-async fn listens(port: u16) -> Result<()> {
-    until(START, async || TcpStream::connect(("127.0.0.1", port)).await.is_ok()).await
-}
-
-/// etcd's own word that it has a leader and can write.
-async fn healthy(url: &str) -> Result<()> {
-    let url = format!("{url}/health");
-    until(START, async || {
-        let answer = reqwest::get(&url).await.and_then(reqwest::Response::error_for_status);
-        answer.is_ok()
+async fn wait_for_port(port: u16) -> Result<()> {
+    poll_until(START_TIMEOUT, async || {
+        TcpStream::connect(("127.0.0.1", port)).await.is_ok()
     })
     .await
 }
 
-async fn until(within: Duration, mut ready: impl AsyncFnMut() -> bool) -> Result<()> {
+/// Waits until etcd reports that it is healthy, which implies a leader.
+async fn wait_until_healthy(url: &str) -> Result<()> {
+    let url = format!("{url}/health");
+    poll_until(START_TIMEOUT, async || {
+        let response = reqwest::get(&url).await.and_then(reqwest::Response::error_for_status);
+        response.is_ok()
+    })
+    .await
+}
+
+async fn poll_until(within: Duration, mut ready: impl AsyncFnMut() -> bool) -> Result<()> {
     let end = Instant::now() + within;
     while !ready().await {
         ensure!(Instant::now() < end, "not ready after {within:?}");

@@ -1,39 +1,38 @@
-//! From a shard's clock to ours, by what was acknowledged: as certain as two clocks without a wire between them can be.
+//! Bounds the offset between a shard's clock and the harness's, from acknowledged bids.
 //!
-//! A bid that was called at `c` and stamped `s` was stamped after `c`, when the clock read at most `s` + 1 ms (stamps are
-//! whole). The clock never runs faster than real time, and stands when it is held: so what it is behind us can only grow,
-//! and the largest `c − s − 1` that was ever acknowledged bounds it from below. A deadline then can't have been due before
-//! `ends_at` plus that bound: a close seen earlier is early for certain, and lateness is counted from there, which makes it
-//! too large by what the quickest bid took to its stamp, never too small.
+//! A bid sent at `c` with timestamp `s` shows that after `c` the shard clock read less than `s` + 1 ms. The shard clock
+//! can stall but never runs fast, so its lag only grows, and the largest `c − s − 1` is a lower bound on it. A deadline
+//! cannot be due before `ends_at` plus that bound. A close observed sooner is certainly early. Lateness measured from
+//! there is overestimated by the fastest bid's one-way delay, and never underestimated.
 
 use std::time::{Duration, Instant};
 
-/// The bound, from some moment of ours.
+/// A lower bound on how far the shard clock lags the harness's.
 #[derive(Clone, Debug)]
-pub(super) struct Mapping {
+pub(super) struct ClockOffset {
     zero: Instant,
-    /// Ours less the shard's, ms, at least.
-    behind: Option<f64>,
+    /// Milliseconds since `zero`, minus shard time.
+    min_lag_ms: Option<f64>,
 }
 
-impl Mapping {
-    pub(super) fn new() -> Mapping {
-        Mapping {
+impl ClockOffset {
+    pub(super) fn new() -> ClockOffset {
+        ClockOffset {
             zero: Instant::now(),
-            behind: None,
+            min_lag_ms: None,
         }
     }
 
-    /// A bid called at `called` was judged at `stamp`.
-    pub(super) fn acked(&mut self, called: Instant, stamp: u64) {
-        let behind = self.ms(called) - stamp as f64 - 1.0;
-        self.behind = Some(self.behind.map_or(behind, |before| before.max(behind)));
+    /// Records a bid that was sent at `called` and got `timestamp`.
+    pub(super) fn acked(&mut self, called: Instant, timestamp: u64) {
+        let min_lag_ms = self.ms(called) - timestamp as f64 - 1.0;
+        self.min_lag_ms = Some(self.min_lag_ms.map_or(min_lag_ms, |before| before.max(min_lag_ms)));
     }
 
-    /// How late a close was, in ms, that was due at `ends_at` and seen at `seen`; below 0: early for certain. `None`: nothing
-    /// was acknowledged yet.
+    /// The lateness in milliseconds of a close due at `ends_at` and observed at `seen`. Negative means certainly early.
+    /// `None` before the first acknowledgement.
     pub(super) fn late(&self, ends_at: u64, seen: Instant) -> Option<f64> {
-        Some(self.ms(seen) - (ends_at as f64 + self.behind?))
+        Some(self.ms(seen) - (ends_at as f64 + self.min_lag_ms?))
     }
 
     fn ms(&self, at: Instant) -> f64 {
@@ -49,16 +48,19 @@ impl Mapping {
 mod tests {
     use super::*;
 
-    /// Bids as (called, stamp), a close as (due, seen), all in ms: how late it is.
+    /// Checks the lateness of a close (due, seen) after bids (sent, timestamp), all in milliseconds.
     fn check(what: &str, bids: &[(u64, u64)], (due, seen): (u64, u64), late: Option<f64>) {
-        let mut mapping = Mapping::new();
-        let at = |ms| mapping.zero + Duration::from_millis(ms);
-        let bids: Vec<_> = bids.iter().map(|(called, stamp)| (at(*called), *stamp)).collect();
+        let mut offset = ClockOffset::new();
+        let at = |ms| offset.zero + Duration::from_millis(ms);
+        let bids: Vec<_> = bids
+            .iter()
+            .map(|(called, timestamp)| (at(*called), *timestamp))
+            .collect();
         let seen = at(seen);
-        for (called, stamp) in bids {
-            mapping.acked(called, stamp);
+        for (called, timestamp) in bids {
+            offset.acked(called, timestamp);
         }
-        let found = mapping.late(due, seen);
+        let found = offset.late(due, seen);
         let same = match (found, late) {
             (Some(found), Some(late)) => (found - late).abs() < 1e-6,
             (found, late) => found == late,
@@ -67,33 +69,33 @@ mod tests {
     }
 
     #[test]
-    fn lateness_is_counted_from_the_earliest_moment_that_the_deadline_can_have_come() {
+    fn lateness_counts_from_the_earliest_possible_deadline() {
         check("nothing acknowledged", &[], (500, 600), None);
-        // The clock is 100 behind: a stamp of 900 for a call at 1000 that took no time.
+        // The shard clock lags by 100 ms: an instant bid sent at 1000 gets timestamp 900.
         check(
-            "in time, but for the stamp's own millisecond",
+            "on time, apart from timestamp rounding",
             &[(1000, 900)],
             (2000, 2100),
             Some(1.0),
         );
         check(
-            "a slow bid says less, and takes nothing back",
+            "a slower bid does not loosen the bound",
             &[(1000, 900), (1500, 1480)],
             (2000, 2110),
             Some(11.0),
         );
         check(
-            "a quicker one says more",
+            "a faster bid tightens it",
             &[(1500, 1480), (1600, 1500)],
             (2000, 2110),
             Some(11.0),
         );
         check(
-            "a hold: the clock fell behind by 50 more",
+            "a clock stall of 50 ms",
             &[(1000, 900), (1600, 1450)],
             (2000, 2160),
             Some(11.0),
         );
-        check("early for certain", &[(1000, 900)], (2000, 2050), Some(-49.0));
+        check("certainly early", &[(1000, 900)], (2000, 2050), Some(-49.0));
     }
 }

@@ -1,11 +1,12 @@
-//! The storm's shard as its quiet people see it: neighbours who bid on, small auctions that close, entries that go on.
+//! Probes the hot auction's shard: the latency of neighbouring auctions, the lateness of closes, and gaps between
+//! commits.
 //!
-//! Everything is opened before anything is measured: which ids fall into the shard is computed, not tried. A closer is
-//! started by its seller at its time and closes by itself `CLOSER` later; its seller watches it on a socket of its own and
-//! holds the close against the deadline that the opening named.
+//! All auctions are created before measuring, with ids that hash to the shard. A close probe is an auction that closes
+//! `PROBE_DURATION` after its seller starts it. The seller subscribes to it and compares the close with the deadline
+//! from its open event.
 
-use super::clock_offset::Mapping;
-use crate::bench::{Pair, ids_in, open};
+use super::clock_offset::ClockOffset;
+use crate::bench::{BidderPair, ids_in_shard, open_auction};
 use anyhow::{Context as _, Result, ensure};
 use client::{
     Api, Dice, Notice, Notices, Role, Socket, SocketOptions,
@@ -20,87 +21,87 @@ use std::{
 };
 use tokio::{sync::Notify, task::JoinSet};
 
-/// Pairs of neighbours, each with an auction of its own.
+/// Pairs of bidders on neighbouring auctions, one auction each.
 const NEIGHBOURS: usize = 4;
-/// A neighbour's thought between an answer and the next bid, ms, at most.
+/// A neighbour's maximum think time.
 const THINK_MS: u64 = 20;
-/// How long a closer is live; also the warm-up of a phase, so that closes begin when the measuring does.
-const CLOSER: Duration = Duration::from_secs(2);
-/// A closer closes this often.
-const CLOSE_EVERY: Duration = Duration::from_millis(200);
-/// Closers of one seller, who watches them: an edge lets nobody else follow a draft.
-const SOLD: usize = 16;
-/// After a phase: closes that are due have this long to be seen.
-const LAST: Duration = Duration::from_secs(15);
+/// How long a close probe is live. It is also a phase's warm-up, so that closes begin with the measurement.
+const PROBE_DURATION: Duration = Duration::from_secs(2);
+/// Interval between close probes.
+const PROBE_INTERVAL: Duration = Duration::from_millis(200);
+/// The seller must be the subscriber, because nobody else may follow a draft.
+const PROBES_PER_SELLER: usize = 16;
+/// How long to wait for outstanding closes after a phase.
+const DRAIN_TIME: Duration = Duration::from_secs(15);
 
-/// What a phase found.
-pub(super) struct Found {
-    /// Answers to neighbours' bids, µs.
+/// The results of one phase.
+pub(super) struct PhaseResults {
+    /// Latencies of the neighbours' bids, in microseconds.
     pub(super) bids: Histogram<u64>,
     /// Neighbours' bids that were not accepted.
     pub(super) failed: u64,
-    /// Lateness of closes, ms.
+    /// Lateness of each close, in milliseconds.
     pub(super) late: Vec<f64>,
-    /// Closes that nobody saw.
+    /// Closes that were never observed.
     pub(super) missing: usize,
-    /// Between two signs of a committed entry, ms.
+    /// Gaps between observed commits, in milliseconds.
     pub(super) gaps: Vec<f64>,
 }
 
-/// What is seen, by all who look.
+/// The observations of the current phase.
 #[derive(Default)]
-struct Seen {
-    /// Signs of committed entries in this phase: a few hundred a second.
+struct Observations {
+    /// When a response or event showed a commit. There are a few hundred a second.
     entries: Vec<Instant>,
-    /// Closer → deadline, from its opening.
+    /// Each close probe's deadline.
     due: BTreeMap<String, u64>,
-    /// Lateness of closes in this phase.
+    /// Lateness of each close so far.
     late: Vec<f64>,
-    /// Closers that were started and aren't closed.
+    /// Close probes that have started and not closed.
     live: BTreeSet<String>,
 }
 
 struct Shared {
-    seen: Mutex<Seen>,
-    mapping: Mutex<Mapping>,
-    /// A closer was seen closed.
+    seen: Mutex<Observations>,
+    offset: Mutex<ClockOffset>,
+    /// Notified when a close is observed.
     closed: Notify,
 }
 
-/// The quiet part of the shard.
-pub(super) struct Shard {
+/// The neighbours and close probes in one shard.
+pub(super) struct ShardProbe {
     id: u32,
-    pairs: Vec<Pair>,
-    /// Drafts, each with its seller's client; the next one last.
-    closers: Vec<(Api, String)>,
+    pairs: Vec<BidderPair>,
+    /// Unstarted close probes with their sellers' clients, taken from the end.
+    close_probes: Vec<(Api, String)>,
     shared: Arc<Shared>,
-    /// Who watches the closers; they end with us.
+    /// The sellers' subscriptions, which end on drop.
     _watching: (Vec<Socket>, JoinSet<()>),
-    held_before: u64,
+    stalled_before: u64,
 }
 
-impl Shard {
-    /// Opens neighbours and closers in shard `id` for two phases of this length.
-    pub(super) async fn open(api: &Api, id: u32, shards: u32, phase: Duration) -> Result<Shard> {
-        let mut ids = ids_in(id, shards);
+impl ShardProbe {
+    /// Creates neighbours and close probes in shard `id`, enough for two phases of length `phase`.
+    pub(super) async fn open(api: &Api, id: u32, shards: u32, phase: Duration) -> Result<ShardProbe> {
+        let mut ids = ids_in_shard(id, shards);
         let mut pairs = Vec::new();
         for n in 0..NEIGHBOURS {
             let auction = ids.next().context("an id")?;
             let seller = api.with_token(&api.guest(&format!("n{n}"), Role::Seller).await?.token);
             ensure!(
-                open(&seller, &auction, phase.as_secs() * 2 + 600).await? == id,
-                "another shard"
+                open_auction(&seller, &auction, phase.as_secs() * 2 + 600).await? == id,
+                "a neighbour is in an unexpected shard"
             );
-            pairs.push(Pair::new(api, auction, n).await?);
+            pairs.push(BidderPair::new(api, auction, n).await?);
         }
         let shared = Arc::new(Shared {
             seen: Mutex::default(),
-            mapping: Mutex::new(Mapping::new()),
+            offset: Mutex::new(ClockOffset::new()),
             closed: Notify::new(),
         });
-        let (mut closers, mut sockets, mut tasks) = (Vec::new(), Vec::new(), JoinSet::new());
-        let wanted = 2 * closers_of(phase);
-        while closers.len() < wanted {
+        let (mut close_probes, mut sockets, mut tasks) = (Vec::new(), Vec::new(), JoinSet::new());
+        let wanted = 2 * probes_per_phase(phase);
+        while close_probes.len() < wanted {
             let token = api.guest(&format!("q{}", sockets.len()), Role::Seller).await?.token;
             let seller = api.with_token(&token);
             let (socket, notices) = Socket::open(SocketOptions {
@@ -110,36 +111,36 @@ impl Shard {
                 ..SocketOptions::default()
             });
             tasks.spawn(watch(notices, shared.clone()));
-            for auction in ids.by_ref().take(SOLD) {
-                seller.create(&closer(&auction)).await?;
+            for auction in ids.by_ref().take(PROBES_PER_SELLER) {
+                seller.create(&close_probe(&auction)).await?;
                 socket.join(&auction).await;
-                closers.push((seller.clone(), auction));
+                close_probes.push((seller.clone(), auction));
             }
             sockets.push(socket);
         }
-        let mut shard = Shard {
+        let mut shard = ShardProbe {
             id,
             pairs,
-            closers,
+            close_probes,
             shared,
             _watching: (sockets, tasks),
-            held_before: 0,
+            stalled_before: 0,
         };
-        shard.held_before = shard.held(api).await?;
+        shard.stalled_before = shard.stalled_ms(api).await?;
         Ok(shard)
     }
 
-    /// Bids and closes for the warm-up and `phase`; what is found counts from the warm-up's end.
-    pub(super) async fn phase(&mut self, phase: Duration) -> Result<Found> {
-        *self.shared.seen.lock() = Seen::default();
-        let from = Instant::now() + CLOSER;
+    /// Runs the neighbours and close probes for a warm-up and then `phase`.
+    pub(super) async fn phase(&mut self, phase: Duration) -> Result<PhaseResults> {
+        *self.shared.seen.lock() = Observations::default();
+        let from = Instant::now() + PROBE_DURATION;
         let until = from + phase;
         let mut bidders = JoinSet::new();
         for (n, pair) in std::mem::take(&mut self.pairs).into_iter().enumerate() {
             bidders.spawn(neighbour(pair, n, self.shared.clone(), from, until));
         }
-        self.close(closers_of(phase)).await?;
-        let mut found = Found {
+        self.start_probes(probes_per_phase(phase)).await?;
+        let mut found = PhaseResults {
             bids: Histogram::new(3)?,
             failed: 0,
             late: Vec::new(),
@@ -152,7 +153,7 @@ impl Shard {
             found.bids.add(&bids)?;
             found.failed += failed;
         }
-        let _ = tokio::time::timeout(LAST, self.all_closed()).await;
+        let _ = tokio::time::timeout(DRAIN_TIME, self.all_closed()).await;
         let seen = std::mem::take(&mut *self.shared.seen.lock());
         found.missing = seen.live.len();
         found.late = seen.late;
@@ -160,18 +161,18 @@ impl Shard {
         Ok(found)
     }
 
-    /// Starts closers, one each moment, whether the last start was answered or not.
-    async fn close(&mut self, count: usize) -> Result<()> {
-        let mut tick = tokio::time::interval(CLOSE_EVERY);
+    /// Starts `count` close probes at a fixed rate, without waiting for responses.
+    async fn start_probes(&mut self, count: usize) -> Result<()> {
+        let mut tick = tokio::time::interval(PROBE_INTERVAL);
         let mut starts = JoinSet::new();
         for _ in 0..count {
             tick.tick().await;
-            let (seller, auction) = self.closers.pop().context("enough closers")?;
+            let (seller, auction) = self.close_probes.pop().context("ran out of close probes")?;
             self.shared.seen.lock().live.insert(auction.clone());
             starts.spawn(async move { seller.start(&auction).await });
         }
         while let Some(started) = starts.join_next().await {
-            started?.context("a closer doesn't start")?;
+            started?.context("a close probe failed to start")?;
         }
         Ok(())
     }
@@ -186,44 +187,44 @@ impl Shard {
         }
     }
 
-    /// Time that the shard's clock stood since it was opened here, ms: as the node that counted most has it.
-    pub(super) async fn held(&self, api: &Api) -> Result<u64> {
+    /// How long the shard's clock has stalled since `open`: the highest value that any node reports.
+    pub(super) async fn stalled_ms(&self, api: &Api) -> Result<u64> {
         let mut most = 0;
         for node in 0..api.nodes().len() {
             let shards = api.pinned(node).cluster().await?.shards;
             let ours = shards.iter().find(|shard| shard.id == self.id);
             most = most.max(ours.and_then(|shard| shard.held_total_ms).unwrap_or(0));
         }
-        Ok(most - self.held_before.min(most))
+        Ok(most - self.stalled_before.min(most))
     }
 }
 
-fn closers_of(phase: Duration) -> usize {
-    (phase.as_millis() / CLOSE_EVERY.as_millis()).max(1) as usize
+fn probes_per_phase(phase: Duration) -> usize {
+    (phase.as_millis() / PROBE_INTERVAL.as_millis()).max(1) as usize
 }
 
-fn closer(id: &str) -> NewAuction {
+fn close_probe(id: &str) -> NewAuction {
     NewAuction {
         id: Some(id.into()),
         title: id.into(),
         currency: "KRW".into(),
         start_price: 100,
         increments: Some(vec![[0, 1]]),
-        duration_ms: CLOSER.as_millis() as u64,
+        duration_ms: PROBE_DURATION.as_millis() as u64,
         guests: Some(true),
         ..NewAuction::default()
     }
 }
 
-/// One pair bids until the time is over; gives itself back, its times, and how many bids were not accepted.
+/// Bids until `until`. Returns the pair, its latencies and the number of bids not accepted.
 async fn neighbour(
-    mut pair: Pair,
+    mut pair: BidderPair,
     n: usize,
     shared: Arc<Shared>,
     from: Instant,
     until: Instant,
-) -> Result<(Pair, Histogram<u64>, u64)> {
-    let (mut bids, mut failed, mut dice) = (Histogram::new(3)?, 0, Dice::new(n as u64));
+) -> Result<(BidderPair, Histogram<u64>, u64)> {
+    let (mut bids, mut failed, mut rng) = (Histogram::new(3)?, 0, Dice::new(n as u64));
     loop {
         let called = Instant::now();
         if called >= until {
@@ -233,25 +234,25 @@ async fn neighbour(
         let now = Instant::now();
         let accepted = verdict.ok().filter(|verdict| verdict.ok);
         if let Some(verdict) = &accepted {
-            shared.mapping.lock().acked(called, verdict.ct);
+            shared.offset.lock().acked(called, verdict.ct);
             shared.seen.lock().entries.push(now);
         }
-        // A bid that ended after the phase counts where it hurts: in the tail, by what it took.
+        // Count bids that complete after the phase too, because they belong to the tail.
         match accepted {
             Some(_) if called >= from => bids.record((now - called).as_micros() as u64)?,
             None if called >= from => failed += 1,
             _ => {}
         }
-        tokio::time::sleep(Duration::from_millis(dice.below(THINK_MS))).await;
+        tokio::time::sleep(Duration::from_millis(rng.below(THINK_MS))).await;
     }
 }
 
-/// A seller watches its closers.
+/// Handles the notifications of a seller's close probes.
 async fn watch(mut notices: Notices, shared: Arc<Shared>) {
     while let Some(notice) = notices.recv().await {
         match notice {
             Notice::Event { a, event, at } => shared.event(&a, &event, at),
-            // Fallen behind, or a connection was lost: what the newest state says is seen now.
+            // After lagging or reconnecting, a snapshot replaces the missed events.
             Notice::Snap { a, auction, at, .. } => {
                 if let Some(ends_at) = auction.ends_at {
                     shared.seen.lock().due.insert(a.clone(), ends_at);
@@ -283,23 +284,23 @@ impl Shared {
         {
             let mut seen = self.seen.lock();
             let due = seen.due.get(a).copied();
-            // The same close again, after a resume, is nothing new.
+            // Ignore a close that is repeated after a resume.
             if !seen.live.remove(a) {
                 return;
             }
-            let late = due.and_then(|due| self.mapping.lock().late(due, at));
+            let late = due.and_then(|due| self.offset.lock().late(due, at));
             seen.late.extend(late);
         }
         self.closed.notify_waiters();
     }
 }
 
-/// Times between signs, and from the edges of the phase to the first and the last, ms.
-fn gaps(mut signs: Vec<Instant>, from: Instant, until: Instant) -> Vec<f64> {
-    signs.retain(|at| (from..=until).contains(at));
-    signs.extend([from, until]);
-    signs.sort_unstable();
-    let pairs = signs.windows(2);
+/// Gaps in milliseconds between consecutive observations, including the phase's start and end.
+fn gaps(mut commits: Vec<Instant>, from: Instant, until: Instant) -> Vec<f64> {
+    commits.retain(|at| (from..=until).contains(at));
+    commits.extend([from, until]);
+    commits.sort_unstable();
+    let pairs = commits.windows(2);
     pairs.map(|pair| (pair[1] - pair[0]).as_secs_f64() * 1e3).collect()
 }
 
@@ -308,10 +309,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn silence_at_the_edges_of_a_phase_is_a_gap_too() {
+    fn gaps_include_the_ends_of_the_phase() {
         let zero = Instant::now();
         let at = |ms| zero + Duration::from_millis(ms);
-        for (what, signs, expected) in [
+        for (what, commits, expected) in [
             ("nothing seen", vec![], vec![1000.0]),
             ("out of order", vec![at(1500), at(1100)], vec![100.0, 400.0, 500.0]),
             (
@@ -320,7 +321,7 @@ mod tests {
                 vec![900.0, 100.0],
             ),
         ] {
-            let found: Vec<f64> = gaps(signs, at(1000), at(2000)).iter().map(|ms| ms.round()).collect();
+            let found: Vec<f64> = gaps(commits, at(1000), at(2000)).iter().map(|ms| ms.round()).collect();
             assert_eq!(found, expected, "{what}");
         }
     }

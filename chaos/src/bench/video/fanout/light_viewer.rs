@@ -1,13 +1,12 @@
-//! A light viewer: as much of WebRTC as a node can tell from outside, and nothing behind it.
+//! A minimal sans-I/O WebRTC viewer. It looks like a browser to the server, but only counts packets.
 //!
 //! ```text
-//!   offer --> answer --> STUN check, nominating --> DTLS (the node starts) --> SRTP: authenticated, decrypted, counted
-//!                            '-- again each 2 s: consent            report: once a second, as a browser's
+//!   offer --> answer --> nominating STUN check --> DTLS (we are passive) --> SRTP: authenticate, decrypt, count
+//!                            '-- consent check every 2 s        receiver report every second
 //! ```
 //!
-//! Values in, values out: datagrams and moments come from the caller, datagrams to send are left in `out`. It is made of the
-//! same family's parts as the node's own viewers (STUN, DTLS, SRTP), in the other role. It asks for nothing again: a packet
-//! that doesn't come is lost, so what is counted is what the node lost.
+//! The caller supplies datagrams and the time, and sends what is left in `out`. It uses the same STUN, DTLS and SRTP
+//! crates as the node. It never sends a NACK, so every packet that the server drops is counted as lost.
 
 use anyhow::{Context as _, Result, bail, ensure};
 use client::media::vp8::{Frames, descriptor};
@@ -45,17 +44,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// DTLS speaks to this stand-in.
-const TUNNEL: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 9);
-/// A check that isn't answered is sent again after this; one that was, as consent, after that.
-const CHECK: Duration = Duration::from_millis(100);
-const CONSENT: Duration = Duration::from_secs(2);
-const REPORT: Duration = Duration::from_secs(1);
-/// The payload types of our offer.
-const VIDEO: u8 = 96;
-const AUDIO: u8 = 111;
+/// Placeholder peer address for the DTLS endpoint.
+const DTLS_PEER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 9);
+/// Retransmission interval of an unanswered STUN check or DTLS flight.
+const RETRANSMIT_INTERVAL: Duration = Duration::from_millis(100);
+const CONSENT_INTERVAL: Duration = Duration::from_secs(2);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// Payload types in our offer.
+const VIDEO_PAYLOAD_TYPE: u8 = 96;
+const AUDIO_PAYLOAD_TYPE: u8 = 111;
 
-/// The certificate of all viewers of this process.
+/// The DTLS certificate and configuration that all viewers of this process share.
 pub(super) struct Identity {
     provider: Arc<dyn RTCCryptoProvider>,
     dtls: Arc<HandshakeConfig>,
@@ -76,10 +75,10 @@ impl Identity {
                 SrtpProtectionProfile::Srtp_Aead_Aes_256_Gcm,
             ])
             .with_client_auth(ClientAuthType::RequireAnyClientCert)
-            // Who the node is, its HTTP answer has said; what is measured here isn't trust.
+            // A benchmark does not need to authenticate the server.
             .with_insecure_skip_verify(true)
             .with_extended_master_secret(ExtendedMasterSecretType::Require)
-            .with_flight_interval(CHECK)
+            .with_flight_interval(RETRANSMIT_INTERVAL)
             .build(false, None)?;
         Ok(Identity {
             provider,
@@ -89,18 +88,18 @@ impl Identity {
     }
 }
 
-/// What came of one track.
+/// Packet and loss counters of one track.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Counted {
-    /// Packets that were the node's and whole, from `first` on.
+pub(super) struct TrackCounters {
+    /// Authenticated packets from `first` on.
     pub(super) packets: u64,
-    /// Extended numbers: where the counting begins, and the newest of all.
+    /// Extended sequence numbers: the first one counted, and the highest received.
     first: Option<u64>,
     newest: Option<u64>,
     ssrc: u32,
 }
 
-impl Counted {
+impl TrackCounters {
     fn packet(&mut self, ssrc: u32, sequence: u16) {
         let number = match self.newest {
             None => (1 << 16) + u64::from(sequence),
@@ -111,77 +110,80 @@ impl Counted {
         self.packets += u64::from(number >= *self.first.get_or_insert(number));
     }
 
-    /// Begins anew, after what came so far.
+    /// Restarts counting after the highest sequence number so far.
     pub(super) fn begin(&mut self) {
         self.packets = 0;
         self.first = self.newest.map(|newest| newest + 1);
     }
 
-    /// Numbers that were skipped.
+    /// Number of missing sequence numbers.
     pub(super) fn lost(&self) -> u64 {
         let (first, newest) = self.first.zip(self.newest).unwrap_or((1, 0));
         (newest + 1).saturating_sub(first).saturating_sub(self.packets)
     }
 }
 
-/// What one packet told.
+/// What a received datagram means to the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Told {
+pub(super) enum ViewerEvent {
     Nothing,
-    /// A picture's first packet: its number, as the seller counts.
-    Picture(u16),
-    /// The first keyframe is whole: a browser would draw.
-    Drawable,
+    /// The first packet of the frame with this number.
+    FrameStart(u16),
+    /// The first keyframe is complete, so a browser could render it.
+    FirstKeyframe,
 }
 
 /// One viewer.
-pub(super) struct Light {
+pub(super) struct LightViewer {
     identity: Arc<Identity>,
     ufrag: String,
     password: String,
-    theirs: Option<(String, String)>,
-    /// Where the server has its media.
-    door: Option<SocketAddr>,
+    remote_credentials: Option<(String, String)>,
+    /// The server's media address.
+    server_addr: Option<SocketAddr>,
     dtls: Endpoint,
     keys: Option<(Srtp, Srtp)>,
     checked: Option<Instant>,
     consented: bool,
     reported: Instant,
-    /// Until the first keyframe is whole.
+    /// Frame assembler, dropped once the first keyframe is complete.
     frames: Option<Frames>,
-    pub(super) video: Counted,
-    pub(super) audio: Counted,
-    /// Packets that weren't what they claimed to be, or came twice.
+    pub(super) video: TrackCounters,
+    pub(super) audio: TrackCounters,
+    /// Packets that failed authentication or replay protection.
     pub(super) refused: u64,
     pub(super) out: Vec<Vec<u8>>,
 }
 
-impl Light {
-    pub(super) fn new(identity: Arc<Identity>, now: Instant) -> Light {
+impl LightViewer {
+    pub(super) fn new(identity: Arc<Identity>, now: Instant) -> LightViewer {
         let name = |_| char::from(b'a' + rand::random::<u8>() % 26);
-        Light {
+        LightViewer {
             ufrag: (0..8).map(name).collect(),
             password: (0..24).map(name).collect(),
-            theirs: None,
-            door: None,
-            dtls: Endpoint::new(TUNNEL, TransportProtocol::UDP, Some(identity.dtls.clone())),
+            remote_credentials: None,
+            server_addr: None,
+            dtls: Endpoint::new(DTLS_PEER, TransportProtocol::UDP, Some(identity.dtls.clone())),
             keys: None,
             checked: None,
             consented: false,
             reported: now,
             frames: Some(Frames::default()),
-            video: Counted::default(),
-            audio: Counted::default(),
+            video: TrackCounters::default(),
+            audio: TrackCounters::default(),
             refused: 0,
             out: Vec::new(),
             identity,
         }
     }
 
-    /// To come from this address.
+    /// The SDP offer, with `from` as the only candidate.
     pub(super) fn offer(&self, from: SocketAddr) -> String {
         let mut sdp = String::from("v=0\r\no=- 1 1 IN IP4 127.0.0.1\r\ns=-\r\nt=0 0\r\na=group:BUNDLE 0 1\r\n");
-        let media = [("video", VIDEO, "VP8/90000"), ("audio", AUDIO, "opus/48000/2")];
+        let media = [
+            ("video", VIDEO_PAYLOAD_TYPE, "VP8/90000"),
+            ("audio", AUDIO_PAYLOAD_TYPE, "opus/48000/2"),
+        ];
         for (mid, (name, payload, map)) in media.into_iter().enumerate() {
             sdp += &format!(
                 "m={name} 9 UDP/TLS/RTP/SAVPF {payload}\r\nc=IN IP4 0.0.0.0\r\na=mid:{mid}\r\na=recvonly\r\na=rtcp-mux\r\n\
@@ -198,40 +200,44 @@ impl Light {
         sdp
     }
 
-    /// Takes the answer; gives the node's address for media.
-    pub(super) fn answered(&mut self, sdp: &str) -> Result<SocketAddr> {
+    /// Applies the SDP answer and returns the server's media address.
+    pub(super) fn set_answer(&mut self, sdp: &str) -> Result<SocketAddr> {
         let value = |name: &str| sdp.lines().find_map(|line| line.strip_prefix(name));
         let (ufrag, password) = (value("a=ice-ufrag:"), value("a=ice-pwd:"));
         let (ufrag, password) = ufrag.zip(password).context("an answer without credentials")?;
-        self.theirs = Some((ufrag.to_owned(), password.to_owned()));
+        self.remote_credentials = Some((ufrag.to_owned(), password.to_owned()));
         let candidate = value("a=candidate:").context("an answer without a candidate")?;
-        let words: Vec<&str> = candidate.split(' ').collect();
-        let &[_, _, transport, _, ip, port, ..] = words.as_slice() else {
-            bail!("a candidate that isn't one: {candidate}")
+        let fields: Vec<&str> = candidate.split(' ').collect();
+        let &[_, _, transport, _, ip, port, ..] = fields.as_slice() else {
+            bail!("malformed candidate: {candidate}")
         };
         ensure!(transport.eq_ignore_ascii_case("udp"), "not over UDP: {candidate}");
-        let door = SocketAddr::new(ip.parse()?, port.parse()?);
-        self.door = Some(door);
-        Ok(door)
+        let server_addr = SocketAddr::new(ip.parse()?, port.parse()?);
+        self.server_addr = Some(server_addr);
+        Ok(server_addr)
     }
 
     pub(super) fn is_open(&self) -> bool {
         self.keys.is_some()
     }
 
-    /// What is due by now: checks, handshake retries, reports.
-    pub(super) fn due(&mut self, now: Instant) -> Result<()> {
-        let again = if self.consented { CONSENT } else { CHECK };
-        if self.checked.is_none_or(|checked| now >= checked + again) {
+    /// Sends any STUN checks, DTLS retransmissions and receiver reports that are due.
+    pub(super) fn handle_timeout(&mut self, now: Instant) -> Result<()> {
+        let interval = if self.consented {
+            CONSENT_INTERVAL
+        } else {
+            RETRANSMIT_INTERVAL
+        };
+        if self.checked.is_none_or(|checked| now >= checked + interval) {
             self.checked = Some(now);
             let check = self.check()?;
             self.out.push(check);
         }
-        if self.dtls.poll_timeout(&TUNNEL).is_some_and(|due| due <= now) {
-            self.dtls.handle_timeout(TUNNEL, now)?;
+        if self.dtls.poll_timeout(&DTLS_PEER).is_some_and(|due| due <= now) {
+            self.dtls.handle_timeout(DTLS_PEER, now)?;
             self.flush();
         }
-        if now >= self.reported + REPORT {
+        if now >= self.reported + REPORT_INTERVAL {
             self.reported = now;
             self.report()?;
         }
@@ -239,7 +245,7 @@ impl Light {
     }
 
     fn check(&self) -> Result<Vec<u8>> {
-        let (ufrag, password) = self.theirs.as_ref().context("no answer yet")?;
+        let (ufrag, password) = self.remote_credentials.as_ref().context("no answer yet")?;
         let crypto = self.identity.provider.crypto();
         let mut message = Message::new();
         message.build(&[
@@ -258,17 +264,20 @@ impl Light {
         Ok(message.raw)
     }
 
-    fn answer(&mut self, check: &[u8]) -> Result<()> {
-        let mut asked = Message::new();
-        asked.unmarshal_binary(check)?;
-        let (door, crypto) = (self.door.context("no answer yet")?, self.identity.provider.crypto());
+    fn respond_to_check(&mut self, check: &[u8]) -> Result<()> {
+        let mut request = Message::new();
+        request.unmarshal_binary(check)?;
+        let (server_addr, crypto) = (
+            self.server_addr.context("no answer yet")?,
+            self.identity.provider.crypto(),
+        );
         let mut message = Message::new();
         message.build(&[
             Box::new(BINDING_SUCCESS),
-            Box::new(asked.transaction_id),
+            Box::new(request.transaction_id),
             Box::new(XorMappedAddress {
-                ip: door.ip(),
-                port: door.port(),
+                ip: server_addr.ip(),
+                port: server_addr.port(),
             }),
             Box::new(MessageIntegrity::new_short_term_integrity_with_provider(
                 self.password.clone(),
@@ -280,7 +289,7 @@ impl Light {
         Ok(())
     }
 
-    /// A receiver report for each track, as a browser sends them: the node has them to decrypt and to read.
+    /// Sends a receiver report for each track, so that the server has the same RTCP work as with a browser.
     fn report(&mut self) -> Result<()> {
         let Some((_, send)) = &mut self.keys else { return Ok(()) };
         for track in [&self.video, &self.audio] {
@@ -295,29 +304,29 @@ impl Light {
         Ok(())
     }
 
-    /// A datagram came.
-    pub(super) fn receive(&mut self, now: Instant, bytes: &[u8]) -> Result<Told> {
+    /// Handles a datagram, demultiplexed by its first byte (RFC 7983).
+    pub(super) fn receive(&mut self, now: Instant, bytes: &[u8]) -> Result<ViewerEvent> {
         match bytes.first() {
-            // A server may check us, too: some take nobody who doesn't answer.
-            Some(0..=3) if bytes.starts_with(&[0, 1]) => self.answer(bytes)?,
+            // Some servers send their own checks and require a response.
+            Some(0..=3) if bytes.starts_with(&[0, 1]) => self.respond_to_check(bytes)?,
             Some(0..=3) => self.consented = true,
             Some(20..=63) => self.handshake(now, bytes)?,
-            // RTCP has these in place of a payload type; ours are reports that nobody needs here.
+            // Payload types 64 to 95 are RTCP (RFC 5761), which is ignored.
             Some(128..=191) if bytes.len() > 12 && !(64..96).contains(&(bytes[1] & 0x7f)) => {
                 return Ok(self.media(bytes));
             }
             _ => {}
         }
-        Ok(Told::Nothing)
+        Ok(ViewerEvent::Nothing)
     }
 
     fn handshake(&mut self, now: Instant, bytes: &[u8]) -> Result<()> {
-        let events = self.dtls.read(now, TUNNEL, None, bytes.into())?;
+        let events = self.dtls.read(now, DTLS_PEER, None, bytes.into())?;
         if events
             .iter()
             .any(|event| matches!(event, EndpointEvent::HandshakeComplete))
         {
-            let state = self.dtls.get_connection_state(TUNNEL).context("no DTLS state")?;
+            let state = self.dtls.get_connection_state(DTLS_PEER).context("no DTLS state")?;
             self.keys = Some(keys(state, &*self.identity.provider)?);
         }
         ensure!(
@@ -334,23 +343,23 @@ impl Light {
         }
     }
 
-    fn media(&mut self, bytes: &[u8]) -> Told {
+    fn media(&mut self, bytes: &[u8]) -> ViewerEvent {
         let plain = self
             .keys
             .as_mut()
             .and_then(|(receive, _)| receive.decrypt_rtp(bytes).ok());
         let Some(plain) = plain else {
             self.refused += 1;
-            return Told::Nothing;
+            return ViewerEvent::Nothing;
         };
         let mut payload = &plain[..];
         let Ok(header) = Header::unmarshal(&mut payload) else {
             self.refused += 1;
-            return Told::Nothing;
+            return ViewerEvent::Nothing;
         };
-        if header.payload_type != VIDEO {
+        if header.payload_type != VIDEO_PAYLOAD_TYPE {
             self.audio.packet(header.ssrc, header.sequence_number);
-            return Told::Nothing;
+            return ViewerEvent::Nothing;
         }
         self.video.packet(header.ssrc, header.sequence_number);
         if let Some(frames) = &mut self.frames
@@ -359,16 +368,18 @@ impl Light {
                 .is_some_and(|whole| whole.keyframe)
         {
             self.frames = None;
-            return Told::Drawable;
+            return ViewerEvent::FirstKeyframe;
         }
         match descriptor(payload) {
-            Some(described) if described.starts => described.picture.map_or(Told::Nothing, Told::Picture),
-            _ => Told::Nothing,
+            Some(described) if described.starts => {
+                described.picture.map_or(ViewerEvent::Nothing, ViewerEvent::FrameStart)
+            }
+            _ => ViewerEvent::Nothing,
         }
     }
 }
 
-/// To receive with, and to send with.
+/// Derives the SRTP contexts for receiving and sending.
 fn keys(state: &State, provider: &dyn RTCCryptoProvider) -> Result<(Srtp, Srtp)> {
     let profile = match state.srtp_protection_profile() {
         SrtpProtectionProfile::Srtp_Aead_Aes_128_Gcm => ProtectionProfile::AeadAes128Gcm,
@@ -407,22 +418,22 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Numbers before the counting begins, numbers after; how many came, how many are lost.
+    /// Checks the received and lost counts, given the sequence numbers before and after `begin`.
     #[track_caller]
-    fn check(before: &[u16], after: &[u16], came: u64, lost: u64) {
-        let mut counted = Counted::default();
-        before.iter().for_each(|sequence| counted.packet(7, *sequence));
-        counted.begin();
-        after.iter().for_each(|sequence| counted.packet(7, *sequence));
+    fn check(before: &[u16], after: &[u16], received: u64, lost: u64) {
+        let mut counters = TrackCounters::default();
+        before.iter().for_each(|sequence| counters.packet(7, *sequence));
+        counters.begin();
+        after.iter().for_each(|sequence| counters.packet(7, *sequence));
         assert_eq!(
-            (counted.packets, counted.lost()),
-            (came, lost),
+            (counters.packets, counters.lost()),
+            (received, lost),
             "{before:?} then {after:?}"
         );
     }
 
     #[test]
-    fn what_is_skipped_is_lost() {
+    fn sequence_gaps_count_as_loss() {
         check(&[], &[], 0, 0);
         check(&[5], &[6, 7, 8], 3, 0);
         check(&[5], &[6, 8, 9], 3, 1);
@@ -433,21 +444,23 @@ mod tests {
     }
 
     #[test]
-    fn an_answers_address_is_its_candidates() {
-        let viewer = || Light::new(Arc::new(Identity::generate().unwrap()), Instant::now());
+    fn the_server_address_comes_from_the_answers_candidate() {
+        let viewer = || LightViewer::new(Arc::new(Identity::generate().unwrap()), Instant::now());
         let answer =
             |candidate: &str| format!("v=0\r\na=ice-ufrag:abcd\r\na=ice-pwd:secret\r\na=candidate:{candidate}\r\n");
         let good = viewer()
-            .answered(&answer("1 1 udp 2130706431 127.0.0.1 4000 typ host"))
+            .set_answer(&answer("1 1 udp 2130706431 127.0.0.1 4000 typ host"))
             .unwrap();
         assert_eq!(good, "127.0.0.1:4000".parse::<SocketAddr>().unwrap());
         assert!(
-            viewer().answered(&answer("1 1 UDP 1 127.0.0.1 4000 typ host")).is_ok(),
+            viewer()
+                .set_answer(&answer("1 1 UDP 1 127.0.0.1 4000 typ host"))
+                .is_ok(),
             "any case"
         );
         for bad in ["1 1 tcp 1 127.0.0.1 4000 typ host", "1 1 udp 1 nowhere 4000", "1"] {
-            assert!(viewer().answered(&answer(bad)).is_err(), "{bad}");
+            assert!(viewer().set_answer(&answer(bad)).is_err(), "{bad}");
         }
-        assert!(viewer().answered("v=0\r\n").is_err());
+        assert!(viewer().set_answer("v=0\r\n").is_err());
     }
 }

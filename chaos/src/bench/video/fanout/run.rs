@@ -1,15 +1,15 @@
-//! One run: a seller on air at a server, viewers by the hundred, and what the server's process spends on them.
+//! One run of the fan-out benchmark: publishes to a server, connects the viewers and measures the server's process.
 //!
 //! ```text
-//!   server alone with the seller (3 s) --> all viewers come --> settle (2 s) --> counters --> the measured time --> counters
+//!   publisher alone (3 s) --> all viewers join --> settle (2 s) --> read counters --> measured time --> read counters
 //! ```
 
 use super::{
-    MediaOptions,
+    FanoutOptions,
     servers::Server,
-    viewers::{self, Crowd, Sent},
+    viewers::{self, Audience, SendTimes},
 };
-use crate::harness::resource_usage::{self, Usage};
+use crate::harness::resource_usage::{self, CpuSnapshot};
 use anyhow::{Context as _, Result};
 use bytes::{BufMut as _, Bytes, BytesMut};
 use client::{
@@ -22,80 +22,82 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The stream: pictures a second, bits a second, seconds from keyframe to keyframe, how much of it is one keyframe.
-const RATE: usize = 30;
-const BITS: usize = 1_500_000;
-const GROUP: usize = 2 * RATE;
-const KEYFRAME: usize = 25_000;
-/// Pictures before the first viewer comes: a group is there to start from.
-const WARM: u64 = 45;
-/// The node with the seller alone is measured for this long; and nothing is counted for this long after the last viewer came.
-const ALONE: Duration = Duration::from_secs(3);
-const SETTLE: Duration = Duration::from_secs(2);
-const FAILED: Duration = Duration::from_secs(20);
-/// What else a machine may do, percent of all cores, for the figures to be worth comparing.
-const QUIET_PERCENT: f64 = 5.0;
+/// The stream: frame rate, bit rate, GOP length in frames and keyframe size in bytes.
+const FPS: usize = 30;
+const BITRATE: usize = 1_500_000;
+const GOP_FRAMES: usize = 2 * FPS;
+const KEYFRAME_BYTES: usize = 25_000;
+/// Frames sent before the first viewer joins, so that there is a GOP to start from.
+const WARM_UP_FRAMES: u64 = 45;
+/// How long the server is measured with only the publisher.
+const IDLE_TIME: Duration = Duration::from_secs(3);
+const SETTLE_TIME: Duration = Duration::from_secs(2);
+const START_TIMEOUT: Duration = Duration::from_secs(20);
+/// Highest background load, as a percentage of all cores, for a valid comparison.
+const MAX_BACKGROUND_PERCENT: f64 = 5.0;
 
-/// Runs it; the figures as JSON. `before`: what else the machine did before the server was there, percent.
-pub(super) async fn one(options: &MediaOptions, server: &Server, before: f64) -> Result<serde_json::Value> {
+/// Measures `server` and returns the results. `before` is the background load before it started, in percent.
+pub(super) async fn measure(options: &FanoutOptions, server: &Server, before: f64) -> Result<serde_json::Value> {
     let pid = server.pid;
-    let sent = Arc::new(Sent::new());
+    let sent = Arc::new(SendTimes::new());
     let publisher = publish(options, server, sent.clone()).await?;
-    let alone = Usage::now(&[&[pid]])?;
-    tokio::time::sleep(ALONE).await;
+    let alone = CpuSnapshot::now(&[&[pid]])?;
+    tokio::time::sleep(IDLE_TIME).await;
     let alone = alone.since(&[&[pid]])?;
     let rss = resource_usage::rss_mib(pid)?;
-    let mut crowd = Crowd::new(options.ip, Arc::new(server.signal("whep")?), sent)?;
+    let mut audience = Audience::new(options.ip, Arc::new(server.signal("whep")?), sent)?;
     let began = Instant::now();
-    crowd.come(options.viewers as usize, options.joining as usize).await?;
-    tracing::info!(viewers = options.viewers, took = ?began.elapsed(), "all are there and watch");
-    tokio::time::sleep(SETTLE).await;
-    let window = Window::begin(server, &crowd).await?;
+    audience
+        .join(options.viewers as usize, options.joining as usize)
+        .await?;
+    tracing::info!(viewers = options.viewers, took = ?began.elapsed(), "all viewers have joined");
+    tokio::time::sleep(SETTLE_TIME).await;
+    let window = Window::begin(server, &audience).await?;
     tokio::time::sleep(Duration::from_secs(options.seconds)).await;
-    let seen = window.end(server, &crowd).await?;
-    crowd.check().await?;
+    let results = window.end(server, &audience).await?;
+    audience.check().await?;
     let rss = (resource_usage::rss_mib(pid)? - rss).max(0.0);
     publisher.stop().await;
-    let mut figures = figures(options, &seen, &crowd);
+    let mut figures = figures(options, &results, &audience);
     figures["cores_without_viewers"] = digits(alone.groups[0] / alone.seconds, 3).into();
     figures["kib_per_viewer"] = digits(rss * 1024.0 / options.viewers as f64, 1).into();
     figures["others_percent_before"] = before.into();
-    figures["quiet"] = (seen.spent.others_percent().max(before) <= QUIET_PERCENT).into();
+    figures["quiet"] = (results.spent.others_percent().max(before) <= MAX_BACKGROUND_PERCENT).into();
     Ok(figures)
 }
 
-/// A seller on air.
-async fn publish(options: &MediaOptions, server: &Server, sent: Arc<Sent>) -> Result<Publisher> {
+/// Starts the publisher and waits for its warm-up frames.
+async fn publish(options: &FanoutOptions, server: &Server, sent: Arc<SendTimes>) -> Result<Publisher> {
     let seller = PublisherOptions {
         clip: clip(),
         bind: options.ip,
         on_picture: Some(OnPicture::new(move |picture| {
             if let Some(number) = picture.number {
-                sent.note(number, picture.at);
+                sent.record(number, picture.at);
             }
         })),
         ..PublisherOptions::default()
     };
     let publisher = Publisher::start(seller, Arc::new(server.signal("whip")?))?;
-    let mut pictures = publisher.sent();
-    let warm = tokio::time::timeout(FAILED, pictures.wait_for(|sent| *sent >= WARM)).await;
-    warm.context("the seller doesn't come on air")??;
+    let mut frames_sent = publisher.sent();
+    let warm = tokio::time::timeout(START_TIMEOUT, frames_sent.wait_for(|sent| *sent >= WARM_UP_FRAMES)).await;
+    warm.context("the publisher did not start")??;
     Ok(publisher)
 }
 
-/// A group of pictures with the sizes of a live encoder's; nobody decodes them, so only their first bytes mean something.
+/// An IVF file of one GOP with a live encoder's frame sizes. It is never decoded, so only the headers are valid.
 fn clip() -> Bytes {
-    let delta = (BITS / 8 / RATE * GROUP - KEYFRAME) / (GROUP - 1);
+    let delta = (BITRATE / 8 / FPS * GOP_FRAMES - KEYFRAME_BYTES) / (GOP_FRAMES - 1);
     let mut file = BytesMut::new();
     file.put_slice(b"DKIF\0\0\x20\0VP80");
     file.put_slice(&[128, 2, 104, 1]);
-    for word in [RATE as u32, 1, GROUP as u32, 0] {
+    for word in [FPS as u32, 1, GOP_FRAMES as u32, 0] {
         file.put_u32_le(word);
     }
-    for n in 0..GROUP {
-        // A keyframe's first bytes say so, and name its size: some servers read them.
+    for n in 0..GOP_FRAMES {
+        // Some servers parse the VP8 keyframe header, which includes the resolution.
         let (length, head): (usize, &[u8]) = match n {
-            0 => (KEYFRAME, b"\0\0\0\x9d\x01\x2a\x80\x02\x68\x01"),
+            0 => (KEYFRAME_BYTES, b"\0\0\0\x9d\x01\x2a\x80\x02\x68\x01"),
             _ => (delta, &[1]),
         };
         file.put_u32_le(length as u32);
@@ -106,38 +108,38 @@ fn clip() -> Bytes {
     file.freeze()
 }
 
-/// The counters at the beginning of the measured time.
+/// The counters at the start of the measured interval.
 struct Window {
-    usage: Usage,
+    usage: CpuSnapshot,
     threads: BTreeMap<String, f64>,
     metrics: Metrics,
 }
 
-/// What happened within it.
-struct Seen {
-    /// Of the node, and of this process.
-    spent: resource_usage::Spent,
+/// The change in the counters over the measured interval.
+struct WindowResults {
+    /// CPU time of the server, this process and the other nodes.
+    spent: resource_usage::CpuTime,
     threads: BTreeMap<String, f64>,
-    /// Residence, by upper bound in seconds.
+    /// Cumulative residence histogram: (upper bound in seconds, count).
     residence: Vec<(f64, f64)>,
     dropped: f64,
-    sum: viewers::Sum,
+    sum: viewers::PacketTotals,
 }
 
 impl Window {
-    async fn begin(server: &Server, crowd: &Crowd) -> Result<Window> {
+    async fn begin(server: &Server, audience: &Audience) -> Result<Window> {
         let metrics = Metrics::of(server.api()).await?;
         let threads = resource_usage::threads(server.pid)?;
-        crowd.begin();
+        audience.begin();
         Ok(Window {
-            usage: Usage::now(&server.groups())?,
+            usage: CpuSnapshot::now(&server.groups())?,
             threads,
             metrics,
         })
     }
 
-    async fn end(self, server: &Server, crowd: &Crowd) -> Result<Seen> {
-        let sum = crowd.sum();
+    async fn end(self, server: &Server, audience: &Audience) -> Result<WindowResults> {
+        let sum = audience.sum();
         let spent = self.usage.since(&server.groups())?;
         let mut threads = resource_usage::threads(server.pid)?;
         for (name, spent) in &mut threads {
@@ -145,7 +147,7 @@ impl Window {
         }
         let metrics = Metrics::of(server.api()).await?;
         let residence = metrics.residence.iter().zip(&self.metrics.residence);
-        Ok(Seen {
+        Ok(WindowResults {
             residence: residence.map(|((le, now), (_, then))| (*le, now - then)).collect(),
             dropped: metrics.dropped - self.metrics.dropped,
             spent,
@@ -155,36 +157,40 @@ impl Window {
     }
 }
 
-fn figures(options: &MediaOptions, seen: &Seen, crowd: &Crowd) -> serde_json::Value {
-    let Seen { spent, sum, .. } = seen;
+fn figures(options: &FanoutOptions, results: &WindowResults, audience: &Audience) -> serde_json::Value {
+    let WindowResults { spent, sum, .. } = results;
     let viewer_seconds = options.viewers as f64 * spent.seconds;
     let packets = sum.packets as f64;
-    let lanes: f64 = named(&seen.threads, "media-lane");
-    let join_ms = |quantile| digits(crowd.joins.value_at_quantile(quantile) as f64 / 1e3, 1);
+    let send_workers: f64 = thread_cpu(&results.threads, "media-lane");
+    let join_ms = |quantile| digits(audience.joins.value_at_quantile(quantile) as f64 / 1e3, 1);
     let mut figures = serde_json::json!({
         "bench": "media", "viewers": options.viewers, "seconds": options.seconds,
         "cpu_per_viewer_second": digits(spent.groups[0] / viewer_seconds, 6),
         "us_per_packet": digits(spent.groups[0] * 1e6 / packets, 2),
-        "lane_us_per_packet": digits(lanes * 1e6 / packets, 2),
+        "lane_us_per_packet": digits(send_workers * 1e6 / packets, 2),
         "packets": sum.packets, "packets_per_viewer_second": digits(packets / viewer_seconds, 1),
-        "lost": sum.lost, "refused": sum.refused, "dropped_by_node": seen.dropped,
-        "delay_ms_p50": digits(crowd.delay_ms(0.5), 2), "delay_ms_p99": digits(crowd.delay_ms(0.99), 2),
+        "lost": sum.lost, "refused": sum.refused, "dropped_by_node": results.dropped,
+        "delay_ms_p50": digits(audience.delay_ms(0.5), 2), "delay_ms_p99": digits(audience.delay_ms(0.99), 2),
         "join_ms_p50": join_ms(0.5), "join_ms_p99": join_ms(0.99),
         "client_cpu_per_viewer_second": digits(spent.groups[1] / viewer_seconds, 6),
         "others_percent": spent.others_percent(),
     });
     for (name, at) in [("residence_ms_p50", 0.5), ("residence_ms_p99", 0.99)] {
-        figures[name] = quantile(&seen.residence, at).map(|s| digits(s * 1e3, 3)).into();
+        figures[name] = quantile(&results.residence, at).map(|s| digits(s * 1e3, 3)).into();
     }
-    let all: f64 = seen.threads.values().sum();
-    let joins = named(&seen.threads, "media-joins");
-    for (name, spent_by) in [("lanes", lanes), ("joins", joins), ("rest", all - lanes - joins)] {
+    let all: f64 = results.threads.values().sum();
+    let joins = thread_cpu(&results.threads, "media-joins");
+    for (name, spent_by) in [
+        ("lanes", send_workers),
+        ("joins", joins),
+        ("rest", all - send_workers - joins),
+    ] {
         figures[format!("cores_{name}")] = digits(spent_by / spent.seconds, 3).into();
     }
     figures
 }
 
-fn named(threads: &BTreeMap<String, f64>, prefix: &str) -> f64 {
+fn thread_cpu(threads: &BTreeMap<String, f64>, prefix: &str) -> f64 {
     let found = threads.iter().filter(|(name, _)| name.starts_with(prefix));
     found.map(|(_, seconds)| seconds).sum()
 }
@@ -194,10 +200,10 @@ fn digits(value: f64, digits: i32) -> f64 {
     (value * scale).round() / scale
 }
 
-/// What a node of ours says of its media; a peer says nothing.
+/// Media metrics scraped from a Rushroom node. Empty for a baseline.
 #[derive(Debug, Default, PartialEq)]
 struct Metrics {
-    /// Cumulative, by upper bound in seconds.
+    /// Cumulative residence histogram: (upper bound in seconds, count).
     residence: Vec<(f64, f64)>,
     dropped: f64,
 }
@@ -231,7 +237,8 @@ impl Metrics {
     }
 }
 
-/// A quantile of cumulative buckets, straight between two bounds. None: nothing was counted, or it lies above the last bound.
+/// A quantile of cumulative buckets, interpolated linearly. `None` if they are empty or it is above the last finite
+/// bound.
 fn quantile(buckets: &[(f64, f64)], at: f64) -> Option<f64> {
     let (_, all) = buckets.last().filter(|(_, all)| *all > 0.0)?;
     let wanted = all * at;
@@ -257,12 +264,12 @@ mod tests {
     use client::media::ivf::Clip;
 
     #[test]
-    fn the_clip_is_the_stream_that_is_named() {
+    fn the_clip_has_the_documented_rate_and_gop() {
         let clip = Clip::parse(&clip()).unwrap();
         let bytes: usize = clip.frames.iter().map(Bytes::len).sum();
-        let bits = bytes * 8 * RATE / clip.frames.len();
-        assert_eq!((clip.rate, clip.frames.len()), ((30, 1), GROUP));
-        assert!((BITS - bits) * 1000 < BITS, "{bits} bit/s");
+        let bits = bytes * 8 * FPS / clip.frames.len();
+        assert_eq!((clip.rate, clip.frames.len()), ((30, 1), GOP_FRAMES));
+        assert!((BITRATE - bits) * 1000 < BITRATE, "{bits} bit/s");
         let keyframes = clip.frames.iter().filter(|frame| frame[0] & 1 == 0).count();
         assert_eq!(keyframes, 1);
     }
@@ -282,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nodes_words_are_read() {
+    fn parses_media_metrics() {
         let text = "# HELP x y\nrushroom_media_dropped_total{where=\"lane\"} 2\nrushroom_media_dropped_total{where=\"socket\"} 3\n\
                     rushroom_media_residence_seconds_bucket{le=\"0.001\"} 7\nrushroom_media_residence_seconds_bucket{le=\"+Inf\"} 9\n\
                     rushroom_media_residence_seconds_sum 1\n";

@@ -1,47 +1,49 @@
-//! Who serves: a node of ours, or a peer that has the same two doors.
+//! The server under test: a Rushroom node, or a baseline SFU with the same two endpoints.
 //!
 //! ```text
-//!   URL/whip/bench-media   takes the seller's offer        a peer says `ready PORT PID` once it listens: its port, and
-//!   URL/whep/bench-media   takes a viewer's                the process that does the work
+//!   URL/whip/bench-media   the publisher's offer
+//!   URL/whep/bench-media   a viewer's offer
 //! ```
+//!
+//! A baseline prints `ready PORT PID` once it is listening. The PID is that of the process to measure.
 
 use crate::{
-    bench::{fresh, open},
+    bench::{open_auction, start_cluster},
     harness::{
         cluster::Cluster,
-        process::{Talker, tied},
+        process::{LineProcess, supervised_command},
     },
 };
 use anyhow::{Context as _, Result, bail, ensure};
 use client::{Api, Role, media::HttpSignal};
 use std::{path::Path, time::Duration};
 
-/// All that are known; each is described where it is built, in `chaos/peers`.
-pub(super) const PEERS: [&str; 3] = ["str0m", "medooze", "janus"];
+/// The baseline SFUs. `chaos/peers` builds and describes them.
+pub(super) const BASELINES: [&str; 3] = ["str0m", "medooze", "janus"];
 
 const AUCTION: &str = "bench-media";
-const START: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A server that runs, and ends with this.
+/// A running server, stopped on drop.
 pub(super) struct Server {
-    /// The process whose CPU counts.
+    /// The process whose CPU time is measured.
     pub(super) pid: u32,
-    /// Ours, who bring the seller and the viewers; and the other nodes of the cluster.
+    /// This process, and the other nodes of the cluster.
     others: [Vec<u32>; 2],
     url: String,
     token: Option<String>,
     ours: Option<(Api, Cluster)>,
-    // Held: both end with us.
+    // Kept for their `Drop`.
     _dir: Option<tempfile::TempDir>,
-    _peer: Option<Talker>,
+    _child: Option<LineProcess>,
 }
 
 impl Server {
-    /// The first of three fresh nodes, with an auction that runs for so many seconds at least.
+    /// Node 1 of a fresh cluster, with an auction that lasts at least `seconds`.
     pub(super) async fn ours(seconds: u64) -> Result<Server> {
-        let (dir, cluster, api) = fresh(8).await?;
+        let (dir, cluster, api) = start_cluster(8).await?;
         let token = api.guest("seller", Role::Seller).await?.token;
-        open(&api.with_token(&token), AUCTION, seconds).await?;
+        open_auction(&api.with_token(&token), AUCTION, seconds).await?;
         Ok(Server {
             pid: *cluster.pids().first().context("a cluster without nodes")?,
             others: [vec![std::process::id()], cluster.pids().split_off(1)],
@@ -49,21 +51,21 @@ impl Server {
             token: Some(token),
             ours: Some((api, cluster)),
             _dir: Some(dir),
-            _peer: None,
+            _child: None,
         })
     }
 
-    pub(super) async fn peer(name: &str, folder: &Path) -> Result<Server> {
-        let program = program(name, folder);
+    pub(super) async fn baseline(name: &str, dir: &Path) -> Result<Server> {
+        let program = program(name, dir);
         let command = if name == "str0m" {
-            tied(program)
+            supervised_command(program)
         } else {
-            let mut command = tied("node");
+            let mut command = supervised_command("node");
             command.arg(program);
             command
         };
-        let mut talker = Talker::start(command)?;
-        let line = talker.line(START).await?;
+        let mut child = LineProcess::start(command)?;
+        let line = child.line(START_TIMEOUT).await?;
         let &["ready", port, pid] = line.split(' ').collect::<Vec<_>>().as_slice() else {
             bail!("`ready PORT PID` was expected, not `{line}`")
         };
@@ -74,28 +76,31 @@ impl Server {
             token: None,
             ours: None,
             _dir: None,
-            _peer: Some(talker),
+            _child: Some(child),
         })
     }
 
-    /// Whose CPU is told apart: the server's, ours, and the rest of its cluster's.
+    /// Process groups for CPU accounting: the server, this process and the other nodes.
     pub(super) fn groups(&self) -> [&[u32]; 3] {
         let [us, cluster] = &self.others;
         [std::slice::from_ref(&self.pid), us, cluster]
     }
 
-    /// One of its doors, `whip` or `whep`. Viewers need no token.
-    pub(super) fn signal(&self, door: &str) -> Result<HttpSignal> {
-        let token = self.token.clone().filter(|_| door == "whip");
-        Ok(HttpSignal::new(vec![format!("{}/{door}/{AUCTION}", self.url)], token)?)
+    /// The `whip` or `whep` endpoint. Viewers need no token.
+    pub(super) fn signal(&self, endpoint: &str) -> Result<HttpSignal> {
+        let token = self.token.clone().filter(|_| endpoint == "whip");
+        Ok(HttpSignal::new(
+            vec![format!("{}/{endpoint}/{AUCTION}", self.url)],
+            token,
+        )?)
     }
 
-    /// To ask it for its metrics; a peer has none.
+    /// The node's API client. `None` for a baseline.
     pub(super) fn api(&self) -> Option<&Api> {
         self.ours.as_ref().map(|(api, _)| api)
     }
 
-    /// Nothing broke meanwhile.
+    /// Fails if a node panicked.
     pub(super) fn check(&self) -> Result<()> {
         if let Some((_, cluster)) = &self.ours {
             let panics = cluster.panics();
@@ -105,24 +110,24 @@ impl Server {
     }
 }
 
-fn program(name: &str, folder: &Path) -> std::path::PathBuf {
+fn program(name: &str, dir: &Path) -> std::path::PathBuf {
     match name {
-        "str0m" => folder.join("bin/forwarder"),
-        _ => folder.join(name).join("serve.mjs"),
+        "str0m" => dir.join("bin/forwarder"),
+        _ => dir.join(name).join("serve.mjs"),
     }
 }
 
-/// That all of them are there; the error names what isn't.
-pub(super) fn look(folder: &Path, peers: &[&str]) -> Result<()> {
-    let missing: Vec<String> = peers
+/// Checks that the baselines are installed. The error lists the missing programs.
+pub(super) fn check_installed(dir: &Path, baselines: &[&str]) -> Result<()> {
+    let missing: Vec<String> = baselines
         .iter()
-        .map(|name| program(name, folder))
+        .map(|name| program(name, dir))
         .filter(|path| !path.is_file())
         .map(|path| path.display().to_string())
         .collect();
     ensure!(
         missing.is_empty(),
-        "what the peers need isn't there (`make bench-media` builds it): {}",
+        "missing baseline programs (`make bench-media` builds them): {}",
         missing.join(", ")
     );
     Ok(())

@@ -1,9 +1,9 @@
-//! The crowd: light viewers by the hundred, each with a socket and a task of its own, in one process.
+//! Runs hundreds of light viewers in one process, each with its own socket and task.
 //!
-//! A task is woken once for a burst and reads until its socket is empty. Sockets are as a browser's: no offload on the way
-//! in, so what the kernel does to cut a node's batches into datagrams is paid for.
+//! A task wakes once per burst and drains its socket. As in a browser, the sockets do not use GRO, so the measurement
+//! includes the kernel's cost of splitting the node's GSO batches.
 
-use super::light_viewer::{Identity, Light, Told};
+use super::light_viewer::{Identity, LightViewer, ViewerEvent};
 use anyhow::{Context as _, Result, anyhow};
 use client::media::Signal;
 use hdrhistogram::Histogram;
@@ -19,125 +19,124 @@ use std::{
 use tokio::{net::UdpSocket, sync::oneshot, task::JoinSet};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Between two looks at what is due: while a viewer joins, and once it watches.
-const LOOK_JOINING: Duration = Duration::from_millis(20);
-const LOOK: Duration = Duration::from_millis(500);
-/// A viewer that sees nothing for this long never will.
-const FAILED: Duration = Duration::from_secs(20);
-/// Kernel buffer of a viewer's socket, as browsers ask for.
-const BUFFER: usize = 1 << 20;
+/// Timer interval of a viewer while it joins, and afterwards.
+const JOINING_POLL_INTERVAL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Timeout for a viewer's first keyframe.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(20);
+/// Socket receive buffer, as browsers request it.
+const RECV_BUFFER_BYTES: usize = 1 << 20;
 
-/// When each picture was sent, by its number, in µs after the run began.
-pub(super) struct Sent {
+/// The send time of each frame number, in microseconds since `began`.
+pub(super) struct SendTimes {
     began: Instant,
     at: Vec<AtomicU64>,
 }
 
-impl Sent {
-    pub(super) fn new() -> Sent {
-        Sent {
+impl SendTimes {
+    pub(super) fn new() -> SendTimes {
+        SendTimes {
             began: Instant::now(),
             at: (0..0x8000).map(|_| AtomicU64::new(0)).collect(),
         }
     }
 
-    fn place(&self, number: u16) -> &AtomicU64 {
+    fn slot(&self, number: u16) -> &AtomicU64 {
         &self.at[usize::from(number & 0x7fff)]
     }
 
-    pub(super) fn note(&self, number: u16, at: Instant) {
+    pub(super) fn record(&self, number: u16, at: Instant) {
         let micros = at.saturating_duration_since(self.began).as_micros() as u64;
-        self.place(number).store(micros, Ordering::Relaxed);
+        self.slot(number).store(micros, Ordering::Relaxed);
     }
 
     fn since(&self, number: u16, now: Instant) -> Option<u64> {
         let now = now.saturating_duration_since(self.began).as_micros() as u64;
-        match self.place(number).load(Ordering::Relaxed) {
+        match self.slot(number).load(Ordering::Relaxed) {
             0 => None,
             at => now.checked_sub(at),
         }
     }
 }
 
-/// What all viewers had together since `begin`.
+/// Packet counts of all viewers since `begin`.
 #[derive(Debug, Default)]
-pub(super) struct Sum {
+pub(super) struct PacketTotals {
     pub(super) packets: u64,
     pub(super) lost: u64,
     pub(super) refused: u64,
 }
 
-/// Viewers that watch.
-pub(super) struct Crowd {
+/// The connected viewers and their measurements.
+pub(super) struct Audience {
     ip: IpAddr,
     identity: Arc<Identity>,
     signal: Arc<dyn Signal>,
-    sent: Arc<Sent>,
+    sent: Arc<SendTimes>,
     delays: Arc<Mutex<Histogram<u64>>>,
-    seated: Vec<Seated>,
-    /// From the offer to the first keyframe, µs.
+    connected: Vec<ConnectedViewer>,
+    /// Time from offer to first keyframe, in microseconds.
     pub(super) joins: Histogram<u64>,
 }
 
-impl Crowd {
-    pub(super) fn new(ip: IpAddr, signal: Arc<dyn Signal>, sent: Arc<Sent>) -> Result<Crowd> {
-        Ok(Crowd {
+impl Audience {
+    pub(super) fn new(ip: IpAddr, signal: Arc<dyn Signal>, sent: Arc<SendTimes>) -> Result<Audience> {
+        Ok(Audience {
             ip,
             identity: Arc::new(Identity::generate()?),
             signal,
             sent,
             delays: Arc::new(Mutex::new(Histogram::new(3)?)),
-            seated: Vec::new(),
+            connected: Vec::new(),
             joins: Histogram::new(3)?,
         })
     }
 
-    /// `count` viewers come, `at_once` at a time, and each is waited for until it could draw.
-    pub(super) async fn come(&mut self, count: usize, at_once: usize) -> Result<()> {
-        let mut arriving = JoinSet::new();
+    /// Connects `count` viewers, `at_once` at a time, and waits for each one's first keyframe.
+    pub(super) async fn join(&mut self, count: usize, at_once: usize) -> Result<()> {
+        let mut joining = JoinSet::new();
         for n in 0..count {
-            if arriving.len() >= at_once {
-                let arrived = arriving.join_next().await.context("nobody arrives")??;
-                self.seat(arrived?)?;
+            if joining.len() >= at_once {
+                let joined = joining.join_next().await.context("no viewer is joining")??;
+                self.add(joined?)?;
             }
-            let light = Light::new(self.identity.clone(), Instant::now());
-            let arrival = arrive(
+            let light = LightViewer::new(self.identity.clone(), Instant::now());
+            let connecting = connect_viewer(
                 self.ip,
                 light,
                 self.signal.clone(),
                 self.sent.clone(),
                 self.delays.clone(),
             );
-            arriving.spawn(async move { arrival.await.with_context(|| format!("viewer {}", n + 1)) });
+            joining.spawn(async move { connecting.await.with_context(|| format!("viewer {}", n + 1)) });
         }
-        while let Some(arrived) = arriving.join_next().await {
-            self.seat(arrived??)?;
+        while let Some(joined) = joining.join_next().await {
+            self.add(joined??)?;
         }
         Ok(())
     }
 
-    fn seat(&mut self, (seated, took): (Seated, Duration)) -> Result<()> {
+    fn add(&mut self, (connected, took): (ConnectedViewer, Duration)) -> Result<()> {
         self.joins.record(took.as_micros() as u64)?;
-        self.seated.push(seated);
+        self.connected.push(connected);
         Ok(())
     }
 
-    /// Counts from here on.
+    /// Resets all counters.
     pub(super) fn begin(&self) {
         self.delays.lock().reset();
-        for seated in &self.seated {
-            let mut viewer = seated.viewer.lock();
+        for connected in &self.connected {
+            let mut viewer = connected.viewer.lock();
             viewer.video.begin();
             viewer.audio.begin();
             viewer.refused = 0;
         }
     }
 
-    /// What came since `begin`.
-    pub(super) fn sum(&self) -> Sum {
-        let mut sum = Sum::default();
-        for seated in &self.seated {
-            let viewer = seated.viewer.lock();
+    pub(super) fn sum(&self) -> PacketTotals {
+        let mut sum = PacketTotals::default();
+        for connected in &self.connected {
+            let viewer = connected.viewer.lock();
             sum.packets += viewer.video.packets + viewer.audio.packets;
             sum.lost += viewer.video.lost() + viewer.audio.lost();
             sum.refused += viewer.refused;
@@ -145,70 +144,72 @@ impl Crowd {
         sum
     }
 
-    /// From a picture's sending to the moment at which its first packet was read, ms.
+    /// A quantile of the time from sending a frame until a viewer read its first packet.
     pub(super) fn delay_ms(&self, quantile: f64) -> f64 {
         self.delays.lock().value_at_quantile(quantile) as f64 / 1e3
     }
 
-    /// Everybody is still there.
+    /// Fails if any viewer has disconnected.
     pub(super) async fn check(&mut self) -> Result<()> {
-        let gone = self.seated.iter_mut().find(|seated| seated.task.is_finished());
+        let gone = self.connected.iter_mut().find(|connected| connected.task.is_finished());
         match gone {
             None => Ok(()),
-            Some(seated) => (&mut seated.task).await?.context("a viewer left"),
+            Some(connected) => (&mut connected.task).await?.context("a viewer left"),
         }
     }
 }
 
-/// A viewer that watches, and what carries it.
-struct Seated {
-    viewer: Arc<Mutex<Light>>,
+/// A connected viewer and its task.
+struct ConnectedViewer {
+    viewer: Arc<Mutex<LightViewer>>,
     task: AbortOnDropHandle<Result<()>>,
 }
 
-async fn arrive(
+async fn connect_viewer(
     ip: IpAddr,
-    mut light: Light,
+    mut light: LightViewer,
     signal: Arc<dyn Signal>,
-    sent: Arc<Sent>,
+    sent: Arc<SendTimes>,
     delays: Arc<Mutex<Histogram<u64>>>,
-) -> Result<(Seated, Duration)> {
+) -> Result<(ConnectedViewer, Duration)> {
     let socket = UdpSocket::bind((ip, 0)).await?;
-    // The kernel may give less: then a burst is lost sooner, and told.
-    let _ = rustix::net::sockopt::set_socket_recv_buffer_size(&socket, BUFFER);
+    // The kernel may grant less. Bursts then overflow sooner, which shows as loss.
+    let _ = rustix::net::sockopt::set_socket_recv_buffer_size(&socket, RECV_BUFFER_BYTES);
     let began = Instant::now();
     let (answer, _) = signal.offer(light.offer(socket.local_addr()?)).await?;
-    socket.connect(light.answered(&answer)?).await?;
+    socket.connect(light.set_answer(&answer)?).await?;
     let viewer = Arc::new(Mutex::new(light));
-    let (draws, drawn) = oneshot::channel();
-    let watching = Watching {
+    let (first_keyframe, keyframe) = oneshot::channel();
+    let viewer_task = ViewerTask {
         viewer: viewer.clone(),
         socket,
         sent,
         delays,
-        draws: Some(draws),
+        first_keyframe: Some(first_keyframe),
     };
-    let mut task = AbortOnDropHandle::new(tokio::spawn(watching.run()));
-    let drawn = async {
+    let mut task = AbortOnDropHandle::new(tokio::spawn(viewer_task.run()));
+    let keyframe = async {
         tokio::select! {
-            drawn = drawn => drawn.context("it ended before it saw a picture"),
-            ended = &mut task => Err(ended?.err().unwrap_or_else(|| anyhow!("it ended at once"))),
+            keyframe = keyframe => keyframe.context("the viewer stopped before its first keyframe"),
+            ended = &mut task => Err(ended?.err().unwrap_or_else(|| anyhow!("the viewer stopped immediately"))),
         }
     };
-    let at = tokio::time::timeout(FAILED, drawn).await.context("it sees nothing")??;
-    Ok((Seated { viewer, task }, at - began))
+    let at = tokio::time::timeout(JOIN_TIMEOUT, keyframe)
+        .await
+        .context("timed out waiting for the first keyframe")??;
+    Ok((ConnectedViewer { viewer, task }, at - began))
 }
 
-/// A viewer and its socket.
-struct Watching {
-    viewer: Arc<Mutex<Light>>,
+/// The I/O loop of one viewer.
+struct ViewerTask {
+    viewer: Arc<Mutex<LightViewer>>,
     socket: UdpSocket,
-    sent: Arc<Sent>,
+    sent: Arc<SendTimes>,
     delays: Arc<Mutex<Histogram<u64>>>,
-    draws: Option<oneshot::Sender<Instant>>,
+    first_keyframe: Option<oneshot::Sender<Instant>>,
 }
 
-impl Watching {
+impl ViewerTask {
     async fn run(mut self) -> Result<()> {
         let mut buffer = vec![0; 2048];
         let mut due = Instant::now();
@@ -216,8 +217,13 @@ impl Watching {
             let now = Instant::now();
             if now >= due {
                 let mut viewer = self.viewer.lock();
-                viewer.due(now)?;
-                due = now + if viewer.is_open() { LOOK } else { LOOK_JOINING };
+                viewer.handle_timeout(now)?;
+                due = now
+                    + if viewer.is_open() {
+                        POLL_INTERVAL
+                    } else {
+                        JOINING_POLL_INTERVAL
+                    };
             }
             self.send()?;
             tokio::select! {
@@ -225,26 +231,26 @@ impl Watching {
                 () = tokio::time::sleep_until(due.into()) => continue,
             }
             while let Ok(length) = self.socket.try_recv(&mut buffer) {
-                self.take(&buffer[..length])?;
+                self.receive(&buffer[..length])?;
             }
         }
     }
 
-    fn take(&mut self, bytes: &[u8]) -> Result<()> {
+    fn receive(&mut self, bytes: &[u8]) -> Result<()> {
         let now = Instant::now();
         match self.viewer.lock().receive(now, bytes)? {
-            Told::Picture(number) => {
+            ViewerEvent::FrameStart(number) => {
                 if let Some(delay) = self.sent.since(number, now) {
-                    // It grows with what it is given; what saturates would be cut to the room that it begins with.
+                    // `record` resizes the histogram, whereas `saturating_record` would clamp to its initial range.
                     self.delays.lock().record(delay)?;
                 }
             }
-            Told::Drawable => {
-                if let Some(draws) = self.draws.take() {
-                    let _ = draws.send(now);
+            ViewerEvent::FirstKeyframe => {
+                if let Some(first_keyframe) = self.first_keyframe.take() {
+                    let _ = first_keyframe.send(now);
                 }
             }
-            Told::Nothing => {}
+            ViewerEvent::Nothing => {}
         }
         Ok(())
     }
