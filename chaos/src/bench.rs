@@ -5,8 +5,7 @@
 
 mod api;
 mod availability;
-mod history;
-mod idle;
+mod footprint;
 mod throughput;
 mod video;
 
@@ -17,8 +16,8 @@ pub(crate) use api::uploads::{UploadsOptions, upload, uploads};
 pub(crate) use availability::dependency_outage::{DependencyOutageOptions, dependency_outage};
 pub(crate) use availability::failover::{FailoverOptions, failover};
 pub(crate) use availability::maintenance::{DrainOptions, MoveOptions, drain, replica_move};
-pub(crate) use history::{HistoryOptions, history};
-pub(crate) use idle::{IdleOptions, idle};
+pub(crate) use footprint::closed_auctions::{HistoryOptions, closed_auctions};
+pub(crate) use footprint::idle::{IdleOptions, idle};
 pub(crate) use throughput::auction_count::{AuctionCountOptions, auction_count};
 pub(crate) use throughput::baselines::{BaselinesOptions, baselines};
 pub(crate) use throughput::bids::{BidsOptions, bids};

@@ -188,7 +188,7 @@ fn bench(benchmark: &Bench, out: &mut String) -> anyhow::Result<check::Status> {
         Bench::Move(options) => block_on(bench::replica_move(options)),
         Bench::AuctionCount(options) => block_on(bench::auction_count(options)),
         Bench::Uploads(options) => block_on(bench::uploads(options)),
-        Bench::History(options) => block_on(bench::history(options)),
+        Bench::History(options) => block_on(bench::closed_auctions(options)),
         Bench::Idle(options) => block_on(bench::idle(options)),
         Bench::Baselines(options) => block_on(bench::baselines(options)),
         Bench::Reads(options) => block_on(bench::reads(options)),

@@ -9,7 +9,7 @@ use crate::support::lines::{Heard, Lines, Tapped};
 use crate::support::{Node, acquaint, more_frames, until, within};
 use async_trait::async_trait;
 use client::media::{MediaClientError, OnPicture, Publisher, PublisherOptions, Signal, Viewer, ViewerOptions};
-use emulator::Weather;
+use emulator::LinkProfile;
 use forward::parent::{Member, rank};
 use forward::sequence::Unwrap;
 use std::collections::BTreeSet;
@@ -28,11 +28,11 @@ const WEST: [u64; 3] = [2, 3, 4];
 type Log = Arc<Mutex<Vec<Heard>>>;
 
 /// A node in the east and three in the west, far from it.
-fn far(from: u64, to: u64) -> Weather {
+fn far(from: u64, to: u64) -> LinkProfile {
     let delay = if (from == 1) == (to == 1) { 0 } else { 40 };
-    Weather {
+    LinkProfile {
         delay: Duration::from_millis(delay),
-        ..Weather::default()
+        ..LinkProfile::default()
     }
 }
 

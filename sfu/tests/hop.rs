@@ -3,7 +3,7 @@
 
 use crate::support::{Node, acquaint, until};
 use async_trait::async_trait;
-use emulator::{Counts, Proxy, Weather};
+use emulator::{LinkProfile, LinkStats, Proxy};
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
 use sfu::{ControlError, Peer, RelayControl, TonicControl};
 use std::net::SocketAddr;
@@ -44,8 +44,10 @@ impl RelayControl for Line {
     }
 }
 
-async fn proxy(target: SocketAddr, weather: Weather, seed: u64) -> Proxy {
-    Proxy::start(target, weather, Weather::default(), seed).await.unwrap()
+async fn proxy(target: SocketAddr, weather: LinkProfile, seed: u64) -> Proxy {
+    Proxy::start(target, weather, LinkProfile::default(), seed)
+        .await
+        .unwrap()
 }
 
 /// What became of a line's packets.
@@ -56,8 +58,8 @@ struct Judged {
     lost: u64,
     /// Were had from a parity.
     mended: u64,
-    down: Counts,
-    up: Counts,
+    down: LinkStats,
+    up: LinkStats,
 }
 
 /// At most one packet in this many stays lost. Retransmissions have real-time deadlines, so without timing limits it is
@@ -67,7 +69,7 @@ fn packets_per_loss() -> u64 {
 }
 
 /// Viewers at a relay see their pictures over a line of that weather.
-async fn watched_over(weather: Weather) -> Judged {
+async fn watched_over(weather: LinkProfile) -> Judged {
     let (name, named) = watch::channel(None);
     let line = Line {
         inner: TonicControl::plain(),
@@ -96,8 +98,8 @@ async fn watched_over(weather: Weather) -> Judged {
         packets: stats.iter().map(|s| s.packets).sum(),
         lost: stats.iter().map(|s| s.lost).sum(),
         mended: stats.iter().map(|s| s.mended).sum(),
-        down: down.seen().there,
-        up: up.seen().there,
+        down: down.stats().forward,
+        up: up.stats().forward,
     };
     for viewer in viewers {
         viewer.stop().await;
@@ -119,10 +121,10 @@ async fn watched_over(weather: Weather) -> Judged {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bad_line_between_two_nodes_costs_next_to_nothing() {
-    let judged = watched_over(Weather {
+    let judged = watched_over(LinkProfile {
         loss_ppm: 20_000,
         delay: Duration::from_millis(40),
-        ..Weather::default()
+        ..LinkProfile::default()
     })
     .await;
     assert!(
@@ -137,10 +139,10 @@ async fn a_bad_line_between_two_nodes_costs_next_to_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn over_a_long_bad_line_most_of_what_is_lost_is_there_without_asking() {
-    let judged = watched_over(Weather {
+    let judged = watched_over(LinkProfile {
         loss_ppm: 20_000,
         delay: Duration::from_millis(90),
-        ..Weather::default()
+        ..LinkProfile::default()
     })
     .await;
     assert!(

@@ -2,7 +2,7 @@
 
 use crate::support::layered::{LAYERS, Seller, Watcher, packets};
 use crate::support::{Node, nodes, within};
-use emulator::{Proxy, Rate, Weather};
+use emulator::{LinkProfile, Proxy, Rate};
 use sfu::{Choice, MediaError, Options, TonicControl};
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
@@ -31,14 +31,14 @@ async fn viewer(node: &Node, via: Option<SocketAddr>) -> Watcher {
 }
 
 /// A line of so many bits a second, 20 ms long, with half a second of queue.
-fn line(bits_per_s: u64) -> Weather {
-    Weather {
+fn line(bits_per_s: u64) -> LinkProfile {
+    LinkProfile {
         delay: Duration::from_millis(20),
         rate: Some(Rate {
             bits_per_s,
             queue_bytes: bits_per_s / 16,
         }),
-        ..Weather::default()
+        ..LinkProfile::default()
     }
 }
 
@@ -75,19 +75,19 @@ async fn a_way_that_narrows_gets_less_and_more_again_when_it_widens() {
     let mut nodes = nodes(&["east"]).await;
     let seller = seller(&nodes[0]).await;
     nodes[0].up().await;
-    let way = Proxy::start(nodes[0].media.udp_addr(), Weather::default(), line(8_000_000), 3)
+    let way = Proxy::start(nodes[0].media.udp_addr(), LinkProfile::default(), line(8_000_000), 3)
         .await
         .unwrap();
     let viewer = viewer(&nodes[0], Some(way.address)).await;
     viewer.until("the largest picture", |seen| seen.rows == 720).await;
-    way.change(Weather::default(), line(900_000));
+    way.change(LinkProfile::default(), line(900_000));
     let seen = viewer.until("less", |seen| seen.rows < 720).await;
     let from = seen.pictures;
     let seen = viewer
         .until("pictures that get through", |seen| seen.pictures >= from + 100)
         .await;
     assert!(seen.rows < 720, "it stays where it fits: {seen:?}");
-    way.change(Weather::default(), line(8_000_000));
+    way.change(LinkProfile::default(), line(8_000_000));
     viewer.until("the largest picture again", |seen| seen.rows == 720).await;
     viewer.stop().await;
     seller.stop().await;

@@ -3,7 +3,7 @@
 
 use crate::support::{Direct, Node, nodes, until};
 use client::media::{OnPicture, Viewer, ViewerOptions};
-use emulator::{Burst, Proxy, Weather};
+use emulator::{Burst, LinkProfile, Proxy};
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -15,7 +15,7 @@ const VIEWERS: usize = 6;
 /// Pictures that each of them waits for.
 const PICTURES: u64 = 160;
 
-const WEATHER: Weather = Weather {
+const WEATHER: LinkProfile = LinkProfile {
     loss_ppm: 0,
     // One datagram in 200 begins a burst, which takes three or so.
     burst: Some(Burst {
@@ -74,11 +74,11 @@ async fn every_picture_becomes_whole_in_bad_weather() {
         .await;
         assert_eq!(seen.connections, 1, "seed {SEED}: {seen:?}");
     }
-    let seen = line.seen();
+    let seen = line.stats();
     eprintln!("the line: {seen:?}");
-    let back = seen.back;
+    let back = seen.reverse;
     assert!(
-        back.lost >= 10 && back.doubled >= 10 && back.held_back >= 10,
+        back.lost >= 10 && back.duplicated >= 10 && back.reordered >= 10,
         "seed {SEED}: the weather is bad: {seen:?}"
     );
     for (viewer, _) in viewers {

@@ -11,7 +11,7 @@
 use super::{cluster::Cluster, node::name, record::Pen};
 use client::Dice;
 use futures_util::FutureExt;
-use judge::history::{Nem, Record};
+use judge::history::{FaultEvent, Record};
 use std::time::Duration;
 
 /// What goes wrong at which machine (by its place in the cluster).
@@ -442,7 +442,7 @@ impl Nemesis {
             fault => (0..8).filter(|m| fault.takes(*m)).map(|m| m as u64 + 1).collect(),
         };
         self.pen.write(|t| {
-            Record::Nem(Nem {
+            Record::FaultEvent(FaultEvent {
                 t,
                 id,
                 ev: ev.into(),

@@ -30,7 +30,7 @@ use super::{node::ToldClosed, record::Pen, words};
 use auction::{AuctionId, Event};
 use judge::{
     check::{Status, check},
-    history::{History, Log, Nem, Record},
+    history::{FaultEvent, History, Log, Record},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -137,8 +137,8 @@ impl Seen {
         let mut asked: BTreeMap<u64, &str> = BTreeMap::new();
         for record in records {
             match record {
-                Record::Inv(inv) => drop(inv.idem.as_ref().map(|idem| asked.insert(inv.op, idem))),
-                Record::Ret(ret) if ret.st == "fail" => {
+                Record::Invocation(inv) => drop(inv.idem.as_ref().map(|idem| asked.insert(inv.op, idem))),
+                Record::Completion(ret) if ret.st == "fail" => {
                     if let Some(id) = asked.get(&ret.op).filter(|id| made.contains_key(**id)) {
                         self.find(format!(
                             "S8: command {id} was refused ({:?}), and is in the log",
@@ -172,14 +172,14 @@ impl Seen {
 fn interval(pen: &Pen, id: u64, from_ms: u64, to_ms: u64, shard: u32) {
     for (ev, ms) in [("start", from_ms), ("stop", to_ms)] {
         pen.write(|_| {
-            Record::Nem(Nem {
+            Record::FaultEvent(FaultEvent {
                 t: ms as i64 * 1_000_000,
                 id,
                 ev: ev.into(),
                 f: "standstill".into(),
                 d: serde_json::json!({ "shard": shard }),
                 eff: "indeterminate".into(),
-                ..Nem::default()
+                ..FaultEvent::default()
             })
         });
     }

@@ -19,7 +19,7 @@ use super::{
 };
 use auction::{Action, AuctionId, Command, FeedItem, Position, Reason, Stamp, Verdict};
 use futures_util::FutureExt;
-use judge::history::Inv;
+use judge::history::Invocation;
 use parking_lot::Mutex;
 use placement::ShardId;
 use raft_store::{Fresh, Host};
@@ -130,7 +130,7 @@ fn word(verdict: &Verdict) -> &'static str {
 
 impl Person {
     /// Keeps a command, to send it again one day.
-    pub(super) fn remember(&mut self, inv: Inv, command: Command) {
+    pub(super) fn remember(&mut self, inv: Invocation, command: Command) {
         if command.first_sent.is_none() {
             return;
         }

@@ -16,7 +16,7 @@ use auction::{
     Rights, Terms, TimeRule, Verdict, terms::Rush,
 };
 use client::Dice;
-use judge::history::{Evt, Inv, Record, Sub};
+use judge::history::{Invocation, Record, Subscription, ViewerEvent};
 use parking_lot::Mutex;
 use placement::ShardId;
 use std::{
@@ -163,7 +163,7 @@ pub(super) struct Person {
     pub(super) id: Id,
     p: u64,
     /// Old commands, as they were sent.
-    pub(super) sent: Vec<(Inv, Command)>,
+    pub(super) sent: Vec<(Invocation, Command)>,
 }
 
 impl Person {
@@ -210,10 +210,10 @@ impl Person {
     }
 
     /// A command, to its verdict, however long that takes.
-    pub(super) async fn until_told(&mut self, inv: Inv, command: Command) -> Verdict {
+    pub(super) async fn until_told(&mut self, inv: Invocation, command: Command) -> Verdict {
         self.show.unanswered.fetch_add(1, Ordering::Relaxed);
         let shard = self.show.shard(&command.auction);
-        let inv = Inv {
+        let inv = Invocation {
             sent: command.first_sent.map(|sent| sent.0),
             ..inv
         };
@@ -256,13 +256,13 @@ impl Person {
                 _ => least + self.dice.below(4) * MIN_INC,
             };
             let Some(id) = self.idem() else { continue };
-            let inv = Inv {
+            let inv = Invocation {
                 f: "bid".into(),
                 a: auction.to_string(),
                 idem: Some(id.to_string()),
                 bidder: Some(self.id.to_string()),
                 amt: Some(amount),
-                ..Inv::default()
+                ..Invocation::default()
             };
             let command = self.command(&auction, id, Action::Bid { amount });
             self.until_told(inv, command).await;
@@ -324,12 +324,12 @@ impl Person {
     async fn act(&mut self, auction: &AuctionId, f: &str, arg: Option<&str>, action: Action) {
         // Who is told that this is too old, having heard nothing for long, has heard something now: then it is a new one.
         while let Some(id) = self.idem() {
-            let inv = Inv {
+            let inv = Invocation {
                 f: f.into(),
                 a: auction.to_string(),
                 idem: Some(id.to_string()),
                 arg: arg.map(Into::into),
-                ..Inv::default()
+                ..Invocation::default()
             };
             let command = self.command(auction, id, action.clone());
             if self.until_told(inv, command).await.outcome != Err(Reason::Expired) {
@@ -350,12 +350,12 @@ impl Person {
 
     pub(super) async fn read_one(&mut self, auction: &AuctionId) {
         let node = self.show.any_node(&mut self.dice);
-        let inv = Inv {
+        let inv = Invocation {
             f: "read".into(),
             a: auction.to_string(),
             arg: Some("linear".into()),
             node: Some(node),
-            ..Inv::default()
+            ..Invocation::default()
         };
         let made = self.show.past.is_made(auction);
         let called = self.show.pen.call(self.p, inv);
@@ -416,7 +416,7 @@ impl Person {
         let Some(sub) = sub else { return };
         let (p, a, ev) = (self.p, auction.to_string(), ev.into());
         self.show.pen.write(|t| {
-            Record::Sub(Sub {
+            Record::Subscription(Subscription {
                 t,
                 p,
                 sub,
@@ -473,7 +473,9 @@ impl Person {
         };
         *seen = Some(Position { epoch, offset: evt.seq });
         let sub = sub.unwrap_or_default();
-        self.show.pen.write(|t| Record::Evt(Evt { t, p, sub, a, ..evt }));
+        self.show
+            .pen
+            .write(|t| Record::ViewerEvent(ViewerEvent { t, p, sub, a, ..evt }));
         true
     }
 }

@@ -3,7 +3,7 @@
 //! Everything runs on one thread, so the order of writing is the order of things. A moment is the simulated ms and, in
 //! its lower digits, how many lines were written before in it: two things of the same ms stay in their order.
 
-use judge::history::{Behind, Held, Inv, Nanos, Record, Ret};
+use judge::history::{Backlog, ClockStall, Completion, Invocation, Nanos, Record};
 use parking_lot::Mutex;
 use std::{
     collections::BTreeSet,
@@ -74,26 +74,26 @@ impl Pen {
         self.page.lock().ops
     }
 
-    pub(super) fn call(&self, p: u64, inv: Inv) -> Called {
+    pub(super) fn call(&self, p: u64, inv: Invocation) -> Called {
         let op = {
             let mut page = self.page.lock();
             page.ops += 1;
             page.ops
         };
-        self.write(|t| Record::Inv(Inv { t, p, op, ..inv }));
+        self.write(|t| Record::Invocation(Invocation { t, p, op, ..inv }));
         Called { p, op }
     }
 
-    pub(super) fn answer(&self, called: Called, ret: Ret) {
+    pub(super) fn answer(&self, called: Called, ret: Completion) {
         let Called { p, op } = called;
-        self.write(|t| Record::Ret(Ret { t, p, op, ..ret }));
+        self.write(|t| Record::Completion(Completion { t, p, op, ..ret }));
     }
 
     /// A hold, as the first who hears of it tells it.
     pub(super) fn held(&self, shard: u32, stamp: u64, dms: u64) {
         let first = self.page.lock().held.insert((shard, stamp));
         if first {
-            self.write(|t| Record::Held(Held { t, node: 0, shard, dms }));
+            self.write(|t| Record::ClockStall(ClockStall { t, node: 0, shard, dms }));
         }
     }
 
@@ -105,7 +105,7 @@ impl Pen {
             let ((term, turn), base) = (office, b.base.0);
             let (ct, seq) = (b.stamp.0, b.seq);
             self.write(|t| {
-                Record::Behind(Behind {
+                Record::Backlog(Backlog {
                     t,
                     node,
                     shard,

@@ -1,15 +1,15 @@
 //! The core's words in the words of a history.
 
 use auction::{AuctionView, Event, EventKind, Outcome, Phase, Verdict, chain};
-use judge::history::{Evt, Log, Ret};
+use judge::history::{Completion, Log, ViewerEvent};
 
 pub(super) fn is_closed(phase: Phase) -> bool {
     matches!(phase, Phase::Closed(_))
 }
 
 /// What a history says of a verdict.
-pub(super) fn judged(verdict: &Verdict) -> Ret {
-    Ret {
+pub(super) fn judged(verdict: &Verdict) -> Completion {
+    Completion {
         st: if verdict.outcome.is_ok() { "ok" } else { "fail" }.into(),
         seq: Some(verdict.seq).filter(|seq| *seq > 0),
         hi: Some(verdict.price),
@@ -20,20 +20,20 @@ pub(super) fn judged(verdict: &Verdict) -> Ret {
         h: Some(hex::encode(verdict.hash)).filter(|_| verdict.hash != chain::genesis()),
         dup: verdict.dup,
         code: verdict.outcome.err().map(|reason| reason.code().into()),
-        ..Ret::default()
+        ..Completion::default()
     }
 }
 
-pub(super) fn unknown() -> Ret {
-    Ret {
+pub(super) fn unknown() -> Completion {
+    Completion {
         st: "unk".into(),
-        ..Ret::default()
+        ..Completion::default()
     }
 }
 
 /// What a read found.
-pub(super) fn version(view: &AuctionView) -> Ret {
-    Ret {
+pub(super) fn version(view: &AuctionView) -> Completion {
+    Completion {
         st: "ok".into(),
         seq: Some(view.seq).filter(|seq| *seq > 0),
         hi: Some(view.price),
@@ -42,18 +42,18 @@ pub(super) fn version(view: &AuctionView) -> Ret {
         ct: Some(view.ct.0),
         dl: view.ends_at.map(|stamp| stamp.0),
         h: Some(hex::encode(view.hash)),
-        ..Ret::default()
+        ..Completion::default()
     }
 }
 
-pub(super) fn snap(seq: u64, view: &AuctionView) -> Evt {
-    Evt {
+pub(super) fn snap(seq: u64, view: &AuctionView) -> ViewerEvent {
+    ViewerEvent {
         seq,
         ty: "snap".into(),
         h: hex::encode(view.hash),
         ct: Some(view.ct.0),
         dl: view.ends_at.map(|stamp| stamp.0),
-        ..Evt::default()
+        ..ViewerEvent::default()
     }
 }
 
@@ -68,9 +68,9 @@ pub(super) fn phase_after(event: &Event) -> Option<Phase> {
 }
 
 /// An event as a viewer writes it down.
-pub(super) fn event(event: &Event) -> Evt {
+pub(super) fn event(event: &Event) -> ViewerEvent {
     let log = log(event);
-    Evt {
+    ViewerEvent {
         seq: log.seq,
         ty: log.ty,
         h: log.h,
@@ -79,7 +79,7 @@ pub(super) fn event(event: &Event) -> Evt {
         ct: Some(log.ct),
         dl: Some(log.dl),
         dms: log.dms,
-        ..Evt::default()
+        ..ViewerEvent::default()
     }
 }
 

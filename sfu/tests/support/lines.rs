@@ -5,7 +5,7 @@
 use super::{Direct, Node, port_of};
 use async_trait::async_trait;
 use client::media::{MediaClientError, Signal};
-use emulator::{Heading, Proxy, Weather};
+use emulator::{Direction, LinkProfile, Proxy};
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
 use sfu::{ControlError, Options, Peer, RelayControl, TonicControl};
 use std::collections::{BTreeSet, HashMap};
@@ -20,10 +20,10 @@ const KEYFRAME_ASK: usize = 42;
 /// A datagram of a trunk that is longer carries media, any shorter one doesn't (of sound only silence, which a picture has company of).
 const MEDIA_MIN: usize = 100;
 
-fn dead() -> Weather {
-    Weather {
+fn dead() -> LinkProfile {
+    LinkProfile {
         loss_ppm: 1_000_000,
-        ..Weather::default()
+        ..LinkProfile::default()
     }
 }
 
@@ -42,7 +42,7 @@ struct Line {
 
 /// All lines of a small world, by (child, parent).
 pub struct Lines {
-    weather: fn(u64, u64) -> Weather,
+    weather: fn(u64, u64) -> LinkProfile,
     lines: tokio::sync::Mutex<HashMap<(u64, u64), Line>>,
     keyframe_asks: Arc<AtomicU64>,
     dead: watch::Sender<BTreeSet<u64>>,
@@ -52,7 +52,7 @@ pub struct Lines {
 
 impl Lines {
     /// `weather`: between two nodes, one way.
-    pub fn new(weather: fn(u64, u64) -> Weather) -> Arc<Lines> {
+    pub fn new(weather: fn(u64, u64) -> LinkProfile) -> Arc<Lines> {
         Arc::new(Lines {
             weather,
             lines: tokio::sync::Mutex::default(),
@@ -119,13 +119,13 @@ impl Lines {
         }
         let (flow, asks) = (Arc::<Flow>::default(), self.keyframe_asks.clone());
         let counted = flow.clone();
-        let down = move |_: Heading, bytes: &[u8]| {
+        let down = move |_: Direction, bytes: &[u8]| {
             if bytes.len() > MEDIA_MIN {
                 counted.datagrams.fetch_add(1, Ordering::Relaxed);
                 counted.bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
             }
         };
-        let up = move |_: Heading, bytes: &[u8]| {
+        let up = move |_: Direction, bytes: &[u8]| {
             asks.fetch_add(u64::from(bytes.len() == KEYFRAME_ASK), Ordering::Relaxed);
         };
         let there = match self.muted.lock().unwrap().contains(&parent.0) {
@@ -134,8 +134,8 @@ impl Lines {
         };
         let back = (self.weather)(child.0, parent.0);
         let seed = child.0 << 32 | parent.0;
-        let down = Proxy::start_seen_by(child.1, (there, there), seed, Arc::new(down));
-        let up = Proxy::start_seen_by(parent.1, (back, back), !seed, Arc::new(up));
+        let down = Proxy::start_with_tap(child.1, (there, there), seed, Arc::new(down));
+        let up = Proxy::start_with_tap(parent.1, (back, back), !seed, Arc::new(up));
         let line = Line {
             down: down.await.expect("a line"),
             up: up.await.expect("a line"),
@@ -205,11 +205,11 @@ pub struct Heard {
 }
 
 impl Heard {
-    fn read(heading: Heading, bytes: &[u8]) -> Option<Heard> {
+    fn read(heading: Direction, bytes: &[u8]) -> Option<Heard> {
         let head: &[u8; 12] = bytes.first_chunk().filter(|head| (128..192).contains(&head[0]))?;
         Some(Heard {
             at: Instant::now(),
-            to_node: heading == Heading::There,
+            to_node: heading == Direction::Forward,
             head: [head[0], head[1]],
             sequence: u16::from_be_bytes([head[2], head[3]]),
             ssrc: u32::from_be_bytes([head[8], head[9], head[10], head[11]]),
@@ -268,8 +268,8 @@ impl Signal for Tapped {
         let target = SocketAddr::new(self.inner.media.udp_addr().ip(), port);
         let heard = self.heard.clone();
         let witness = move |heading, bytes: &[u8]| heard.lock().unwrap().extend(Heard::read(heading, bytes));
-        let clear = Weather::default();
-        let wire = Proxy::start_seen_by(target, (clear, clear), 0, Arc::new(witness)).await;
+        let clear = LinkProfile::default();
+        let wire = Proxy::start_with_tap(target, (clear, clear), 0, Arc::new(witness)).await;
         let wire = wire.expect("a wire");
         let answer = answer.replace(&port.to_string(), &wire.address.port().to_string());
         self.wires.lock().unwrap().push(wire);

@@ -1,12 +1,11 @@
-//! What shards cost that nobody uses: CPU of three nodes, memory of each.
+//! The CPU and memory cost of idle shards, and the latency of waking one.
 //!
-//! The measuring begins when the cluster has *settled*, which is something to be seen, not a time to be slept: every node
-//! knows a leader of every shard, all nodes name the same one, and between two looks no replica applied anything or changed
-//! its term. Nothing is asked of the nodes while it is measured; afterwards the same look must find the same leaders, or the
-//! figure would be that of an election.
+//! Measuring starts once the cluster has settled: all nodes name the same leader for every shard, and no replica's term
+//! or applied index changed between two polls. The nodes get no requests during the measurement. Afterwards the leaders
+//! must be unchanged, or the result would include an election.
 //!
-//! Then each shard in turn is woken by a first command, an auction's draft, and asked for a second one at once: the one is
-//! what a user waits for who comes first, the other what everybody else does. Both are durable on a majority.
+//! Each shard then gets two commands that create drafts. The first measures the latency of a quiesced shard, and the
+//! second that of an active one. Both are durable on a majority.
 
 use crate::{
     bench::{availability::maintenance::quantile, ids_in_shard, start_cluster},
@@ -19,49 +18,47 @@ use client::{
 };
 use std::time::{Duration, Instant};
 
-/// How many, how long.
+/// Options of `chaos bench idle`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct IdleOptions {
-    /// Auction shards of the cluster; none holds an auction.
+    /// Number of shards, all empty.
     #[arg(long, default_value_t = 128)]
     shards: u32,
-    /// Measured time, after the cluster has settled.
+    /// Seconds to measure, after the cluster has settled.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
 }
 
-/// Between two looks while the cluster settles.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The measured time is told in stretches of so many seconds.
-const STRETCH: u64 = 5;
-/// Most shards that are woken.
-const WOKEN: u32 = 100;
-/// A cluster that isn't settled after this never will be.
-const FAILED: Duration = Duration::from_secs(180);
+/// CPU use is also reported per interval of this length.
+const INTERVAL_SECONDS: u64 = 5;
+/// Most shards whose wake-up latency is measured.
+const MAX_WOKEN_SHARDS: u32 = 100;
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// One replica as its node tells of it: shard, leader, term, applied.
+/// A replica's reported state: (shard, leader, term, applied index).
 type Replica = (u32, Option<u64>, Option<u64>, Option<u64>);
 
 /// Runs the benchmark and returns its results as JSON.
 pub(crate) async fn idle(options: &IdleOptions) -> Result<serde_json::Value> {
     let began = Instant::now();
     let (dir, cluster, api) = start_cluster(options.shards).await?;
-    let before_idle = settled(&api, options.shards).await?;
+    let before_idle = wait_until_settled(&api, options.shards).await?;
     let settle = began.elapsed().as_secs_f64();
     tracing::info!(settle, "settled");
     let nodes = cluster.pids();
     let groups: [&[u32]; 1] = [&nodes];
     let before = CpuSnapshot::now(&groups)?;
-    let course = course(&groups, options.seconds).await?;
+    let cpu_series = cpu_series(&groups, options.seconds).await?;
     let spent = before.since(&groups)?;
     let rss: Vec<f64> = nodes
         .iter()
         .map(|pid| resource_usage::rss_mib(*pid))
         .collect::<Result<_>>()?;
-    let after = look(&api).await?;
+    let after = poll_replicas(&api).await?;
     ensure!(
         leaders(&before_idle) == leaders(&after),
-        "leaders changed while it was measured: that isn't idle"
+        "leaders changed during the measurement, so the cluster was not idle"
     );
     let [mut first, mut second] = wake(&api, options.shards).await?;
     let panics = cluster.panics();
@@ -69,7 +66,7 @@ pub(crate) async fn idle(options: &IdleOptions) -> Result<serde_json::Value> {
     drop((cluster, dir));
     Ok(serde_json::json!({
         "bench": "idle", "cpu_percent_of_core": (spent.groups[0] / spent.seconds * 1e4).round() / 100.0,
-        "course_percent": course, "rss_mib_max": rss.iter().copied().fold(0.0, f64::max), "rss_mib_1": rss[0], "rss_mib_2": rss[1], "rss_mib_3": rss[2],
+        "course_percent": cpu_series, "rss_mib_max": rss.iter().copied().fold(0.0, f64::max), "rss_mib_1": rss[0], "rss_mib_2": rss[1], "rss_mib_3": rss[2],
         "shards": options.shards, "nodes": nodes.len(), "seconds": options.seconds,
         "wake_ms_p50": quantile(&mut first, 0.5), "wake_ms_p99": quantile(&mut first, 0.99), "wake_ms_max": quantile(&mut first, 1.0),
         "awake_ms_p50": quantile(&mut second, 0.5), "awake_ms_p99": quantile(&mut second, 0.99), "woken": first.len(),
@@ -77,13 +74,13 @@ pub(crate) async fn idle(options: &IdleOptions) -> Result<serde_json::Value> {
     }))
 }
 
-/// What the first command to a shard at rest takes, and what the next one does, ms.
+/// Latencies in milliseconds of the first and of the second command to each quiesced shard.
 async fn wake(api: &Api, shards: u32) -> Result<[Vec<f64>; 2]> {
     let session = api.guest("early", Role::Seller).await?;
     let api = api.with_token(&session.token);
     let mut took = [Vec::new(), Vec::new()];
-    // The first of them pays for the connection, and isn't counted.
-    for shard in 1..=shards.min(WOKEN) {
+    // The first shard's commands include connection setup and are not counted.
+    for shard in 1..=shards.min(MAX_WOKEN_SHARDS) {
         for (times, id) in took.iter_mut().zip(ids_in_shard(shard, shards)) {
             let draft = NewAuction {
                 id: Some(id.clone()),
@@ -104,42 +101,45 @@ async fn wake(api: &Api, shards: u32) -> Result<[Vec<f64>; 2]> {
     Ok(took)
 }
 
-/// CPU in each stretch of the measured time, in percent of a core: what is left of the start shows as a fall.
-async fn course(nodes: &[&[u32]; 1], seconds: u64) -> Result<Vec<f64>> {
-    let (mut left, mut course) = (seconds, Vec::new());
+/// CPU use per interval, as a percentage of one core. Leftover startup work shows as a downward trend.
+async fn cpu_series(nodes: &[&[u32]; 1], seconds: u64) -> Result<Vec<f64>> {
+    let (mut left, mut cpu_series) = (seconds, Vec::new());
     while left > 0 {
-        let stretch = left.min(STRETCH);
+        let interval = left.min(INTERVAL_SECONDS);
         let from = Instant::now();
-        let spent = resource_usage::between(nodes, from, from + Duration::from_secs(stretch)).await?;
-        course.push((spent.groups[0] / spent.seconds * 1e4).round() / 100.0);
-        left -= stretch;
+        let spent = resource_usage::between(nodes, from, from + Duration::from_secs(interval)).await?;
+        cpu_series.push((spent.groups[0] / spent.seconds * 1e4).round() / 100.0);
+        left -= interval;
     }
-    Ok(course)
+    Ok(cpu_series)
 }
 
-/// Waits until two looks in a row find the same, whole cluster; gives it.
-async fn settled(api: &Api, shards: u32) -> Result<Vec<Vec<Replica>>> {
-    let until = Instant::now() + FAILED;
+/// Waits until two consecutive polls return the same state with agreed leaders, and returns that state.
+async fn wait_until_settled(api: &Api, shards: u32) -> Result<Vec<Vec<Replica>>> {
+    let until = Instant::now() + SETTLE_TIMEOUT;
     let mut last: Vec<Vec<Replica>> = Vec::new();
     loop {
-        // A node that is still busy with its elections may not answer in time: then it isn't settled.
-        let now = look(api).await.unwrap_or_default();
-        if whole(&now, shards) && now == last {
+        // A node that is busy with elections may time out, which counts as not settled.
+        let now = poll_replicas(api).await.unwrap_or_default();
+        if leaders_agree(&now, shards) && now == last {
             return Ok(now);
         }
         if Instant::now() >= until {
-            bail!("not settled after {FAILED:?}: {}", amiss(&now, shards));
+            bail!(
+                "not settled after {SETTLE_TIMEOUT:?}: {}",
+                describe_leaders(&now, shards)
+            );
         }
         last = now;
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Every node's replicas, in order of shard.
-async fn look(api: &Api) -> Result<Vec<Vec<Replica>>> {
+/// Every node's replicas, sorted by shard.
+async fn poll_replicas(api: &Api) -> Result<Vec<Vec<Replica>>> {
     let mut all = Vec::new();
     for node in 0..api.nodes().len() {
-        let cluster = api.pinned(node).cluster().await.context("a node doesn't answer")?;
+        let cluster = api.pinned(node).cluster().await.context("a node did not respond")?;
         all.push(replicas(&cluster));
     }
     Ok(all)
@@ -157,8 +157,8 @@ fn leaders(all: &[Vec<Replica>]) -> Vec<Vec<(u32, Option<u64>)>> {
     all.iter().map(of).collect()
 }
 
-/// Every node tells of at least `shards` shards, and all name the same leader for each.
-fn whole(all: &[Vec<Replica>], shards: u32) -> bool {
+/// Whether every node reports at least `shards` shards, and all name the same leader for each.
+fn leaders_agree(all: &[Vec<Replica>], shards: u32) -> bool {
     let complete = |node: &Vec<Replica>| {
         node.len() >= shards as usize
             && node
@@ -169,7 +169,7 @@ fn whole(all: &[Vec<Replica>], shards: u32) -> bool {
     !all.is_empty() && all.iter().all(complete) && leaders.windows(2).all(|pair| pair[0] == pair[1])
 }
 
-fn amiss(all: &[Vec<Replica>], shards: u32) -> String {
+fn describe_leaders(all: &[Vec<Replica>], shards: u32) -> String {
     let nodes = all.iter().map(|node| {
         let led = node.iter().filter(|(_, leader, ..)| leader.is_some()).count();
         format!("{led} of {shards} shards led")
@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_is_whole_when_all_agree_on_a_leader_of_each_shard() {
+    fn all_nodes_must_name_the_same_leader_for_each_shard() {
         let node = |leaders: &[Option<u64>]| -> Vec<Replica> {
             let shards = leaders.iter().enumerate();
             shards
@@ -191,13 +191,13 @@ mod tests {
         };
         let good = node(&[Some(1), Some(2)]);
         for (what, all, expected) in [
-            ("nobody answers", vec![], false),
+            ("no node responds", vec![], false),
             ("all agree", vec![good.clone(), good.clone(), good.clone()], true),
             ("one knows no leader", vec![good.clone(), node(&[Some(1), None])], false),
             ("two leaders", vec![good.clone(), node(&[Some(1), Some(3)])], false),
             ("a shard is missing", vec![good, node(&[Some(1)])], false),
         ] {
-            assert_eq!(whole(&all, 2), expected, "{what}");
+            assert_eq!(leaders_agree(&all, 2), expected, "{what}");
         }
     }
 }

@@ -1,11 +1,10 @@
-//! What finished auctions cost a shard that goes on: memory, snapshots, a start, and the bids of today.
+//! What closed auctions cost their shard: memory, snapshot size, restart time and bid throughput.
 //!
-//! Auctions are opened, bid on and called off one after another by each of some pairs of people, until there are as many as were asked
-//! for; then the bench waits until every node has them on disk (or doesn't, with `--cold-after-ms 0`: what it was like before). What is measured
-//! then: resident memory of the nodes, bids a second on new auctions, the newest snapshot, and how long a node takes that was killed, from its start
-//! to saying that it is ready.
+//! Pairs of bidders open, bid on and cancel auctions until the requested number is reached. The benchmark then waits
+//! until every node has moved them to disk, unless `--cold-after-ms 0` keeps them in memory. It measures resident
+//! memory, bids per second on new auctions, the largest snapshot, and the time until a killed node is ready again.
 //!
-//! The log is compacted often here, so that the bids of the measured time make a snapshot that leaves out what is cold.
+//! The snapshot threshold is low, so that the measured bids trigger a snapshot without the cold auctions.
 
 use crate::{
     bench::{BidderPair, SETUP_CONCURRENCY, open_auction, start_cluster_with},
@@ -25,52 +24,52 @@ use std::{
 };
 use tokio::task::JoinSet;
 
-/// How many, how long.
+/// Options of `chaos bench history`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct HistoryOptions {
-    /// Finished auctions.
+    /// Number of closed auctions.
     #[arg(long, default_value_t = 1_000)]
     auctions: usize,
-    /// Accepted bids in each.
+    /// Accepted bids per auction.
     #[arg(long, default_value_t = 100)]
     bids: usize,
-    /// Pairs of people, each pair with one bid under way.
+    /// Pairs of bidders, each with one bid in flight.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=4096))]
     clients: u64,
     /// Number of shards.
     #[arg(long, default_value_t = 1)]
     shards: u32,
-    /// Measured time, of bids on new auctions.
+    /// Seconds to measure bids on new auctions.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
-    /// `raft.cold_after_ms` of the nodes. 0: finished auctions stay in memory.
+    /// The nodes' `raft.cold_after_ms`. 0 keeps closed auctions in memory.
     #[arg(long, default_value_t = 1_000)]
     cold_after_ms: u64,
-    /// Where the nodes keep their data. If absent, the folder for temporary files.
+    /// Data directory. Defaults to the temporary directory.
     #[arg(long)]
     dir: Option<PathBuf>,
 }
 
-/// Auctions of one seller: more at once would be told to slow down.
-const SOLD: usize = 40;
-/// Nodes that don't have everything on disk by then never will.
-const FAILED: Duration = Duration::from_secs(120);
+/// More auctions per seller would hit the rate limit.
+const AUCTIONS_PER_SELLER: usize = 40;
+/// Timeout for auctions to become cold, and for a restart.
+const TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs the benchmark and returns its results as JSON.
-pub(crate) async fn history(options: &HistoryOptions) -> Result<Value> {
-    let more = format!(
+pub(crate) async fn closed_auctions(options: &HistoryOptions) -> Result<Value> {
+    let config = format!(
         "\n[raft]\ncold_after_ms = {}\nsnapshot_after_bytes = 1048576\n",
         options.cold_after_ms
     );
-    let (dir, mut cluster, api) = start_cluster_with(options.dir.as_deref(), options.shards, &more).await?;
+    let (dir, mut cluster, api) = start_cluster_with(options.dir.as_deref(), options.shards, &config).await?;
     let began = Instant::now();
     let pairs = pairs(&api, options.clients as usize).await?;
-    let mut pairs = make(&api, pairs, options).await?;
+    let mut pairs = create_closed_auctions(&api, pairs, options).await?;
     let made = began.elapsed().as_secs_f64();
-    tracing::info!(made, "the history is made");
+    tracing::info!(made, "closed auctions created");
     if options.cold_after_ms > 0 {
-        on_disk(dir.path(), 3 * options.auctions as u64).await?;
+        wait_until_cold(dir.path(), 3 * options.auctions as u64).await?;
     }
     let nodes = cluster.pids();
     let rss: Vec<f64> = nodes
@@ -84,16 +83,16 @@ pub(crate) async fn history(options: &HistoryOptions) -> Result<Value> {
     }
     let groups: [&[u32]; 1] = [&nodes];
     let before = resource_usage::CpuSnapshot::now(&groups)?;
-    let accepted = today(pairs, Duration::from_secs(options.seconds)).await?;
+    let accepted = bid_for(pairs, Duration::from_secs(options.seconds)).await?;
     let spent = before.since(&groups)?;
-    let snapshot = largest(dir.path(), "snap").max();
-    let cold: u64 = largest(dir.path(), "cold").sum();
+    let snapshot = file_sizes(dir.path(), "snap").max();
+    let cold: u64 = file_sizes(dir.path(), "cold").sum();
     cluster.kill(1)?;
     let started = Instant::now();
     cluster.spawn(1)?;
-    cluster.ready(1, &api, FAILED).await?;
+    cluster.ready(1, &api, TIMEOUT).await?;
     let restart = started.elapsed().as_secs_f64();
-    let again = cluster
+    let rss_restarted = cluster
         .pids()
         .first()
         .map_or(Ok(0.0), |pid| resource_usage::rss_mib(*pid))?;
@@ -102,7 +101,7 @@ pub(crate) async fn history(options: &HistoryOptions) -> Result<Value> {
     drop((cluster, dir));
     Ok(json!({
         "bench": "history", "auctions": options.auctions, "bids_each": options.bids, "shards": options.shards, "clients": options.clients,
-        "cold_after_ms": options.cold_after_ms, "rss_mib_max": rss.iter().copied().fold(0.0, f64::max), "rss_mib_restarted": again,
+        "cold_after_ms": options.cold_after_ms, "rss_mib_max": rss.iter().copied().fold(0.0, f64::max), "rss_mib_restarted": rss_restarted,
         "snapshot_bytes_max": snapshot, "cold_bytes_all_nodes": cold, "restart_s": round1(restart),
         "bids_per_s": (accepted as f64 / options.seconds as f64).round(), "cpu_us_per_bid": round1(spent.groups[0] * 1e6 / accepted.max(1) as f64),
         "seconds": options.seconds, "made_s": round1(made), "others_percent": spent.others_percent(),
@@ -119,8 +118,12 @@ async fn pairs(api: &Api, clients: usize) -> Result<Vec<BidderPair>> {
     all.buffer_unordered(SETUP_CONCURRENCY).try_collect().await
 }
 
-/// Makes the history; gives the people back.
-async fn make(api: &Api, pairs: Vec<BidderPair>, options: &HistoryOptions) -> Result<Vec<BidderPair>> {
+/// Creates the closed auctions, and returns the pairs for reuse.
+async fn create_closed_auctions(
+    api: &Api,
+    pairs: Vec<BidderPair>,
+    options: &HistoryOptions,
+) -> Result<Vec<BidderPair>> {
     let next = Arc::new(AtomicUsize::new(0));
     let mut tasks = JoinSet::new();
     for (n, mut pair) in pairs.into_iter().enumerate() {
@@ -134,7 +137,7 @@ async fn make(api: &Api, pairs: Vec<BidderPair>, options: &HistoryOptions) -> Re
                     return anyhow::Ok(pair);
                 }
                 sold += 1;
-                if sold % SOLD == 0 {
+                if sold % AUCTIONS_PER_SELLER == 0 {
                     selling = seller(&api, &format!("s{n}-{sold}")).await?;
                 }
                 (pair.auction, pair.amount) = (format!("old-{lot}"), 99);
@@ -155,8 +158,8 @@ async fn make(api: &Api, pairs: Vec<BidderPair>, options: &HistoryOptions) -> Re
     Ok(all)
 }
 
-/// Bids on new auctions; how many were accepted.
-async fn today(pairs: Vec<BidderPair>, time: Duration) -> Result<u64> {
+/// Bids on the pairs' auctions for `time`, and returns how many bids were accepted.
+async fn bid_for(pairs: Vec<BidderPair>, time: Duration) -> Result<u64> {
     let until = Instant::now() + time;
     let mut tasks = JoinSet::new();
     for mut pair in pairs {
@@ -176,30 +179,33 @@ async fn today(pairs: Vec<BidderPair>, time: Duration) -> Result<u64> {
     Ok(all)
 }
 
-/// Waits until all nodes together have so many on disk: an entry of the index each, and one for its head.
-async fn on_disk(dir: &Path, many: u64) -> Result<()> {
-    let until = Instant::now() + FAILED;
+/// Waits until the nodes have `total` cold auctions between them. An index file has a header and one entry per auction,
+/// 128 bytes each.
+async fn wait_until_cold(dir: &Path, total: u64) -> Result<()> {
+    let until = Instant::now() + TIMEOUT;
     loop {
-        let there: u64 = largest(dir, "cidx").map(|bytes| (bytes / 128).saturating_sub(1)).sum();
-        if there >= many {
+        let cold: u64 = file_sizes(dir, "cidx")
+            .map(|bytes| (bytes / 128).saturating_sub(1))
+            .sum();
+        if cold >= total {
             return Ok(());
         }
         if Instant::now() > until {
-            bail!("{there} of {many} are on disk after {FAILED:?}");
+            bail!("only {cold} of {total} auctions are on disk after {TIMEOUT:?}");
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Bytes of each file of an ending, below a folder.
-fn largest(dir: &Path, ending: &str) -> impl Iterator<Item = u64> {
-    let (mut folders, mut found) = (vec![dir.to_owned()], Vec::new());
-    while let Some(folder) = folders.pop() {
-        for file in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+/// The sizes of all files under `dir` with the extension `suffix`.
+fn file_sizes(dir: &Path, suffix: &str) -> impl Iterator<Item = u64> {
+    let (mut pending, mut found) = (vec![dir.to_owned()], Vec::new());
+    while let Some(current) = pending.pop() {
+        for file in std::fs::read_dir(current).into_iter().flatten().flatten() {
             let path = file.path();
             if path.is_dir() {
-                folders.push(path);
-            } else if path.extension().is_some_and(|e| e == ending) {
+                pending.push(path);
+            } else if path.extension().is_some_and(|e| e == suffix) {
                 found.push(file.metadata().map_or(0, |file| file.len()));
             }
         }
@@ -213,16 +219,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_found_below_by_their_ending() {
+    fn files_are_found_recursively_by_extension() {
         let dir = tempfile::tempdir().unwrap();
         let below = dir.path().join("node-1/cold");
         std::fs::create_dir_all(&below).unwrap();
         std::fs::write(below.join("a.cidx"), [0; 256]).unwrap();
         std::fs::write(dir.path().join("b.cidx"), [0; 128]).unwrap();
         std::fs::write(below.join("c.cold"), [0; 7]).unwrap();
-        let mut found: Vec<u64> = largest(dir.path(), "cidx").collect();
+        let mut found: Vec<u64> = file_sizes(dir.path(), "cidx").collect();
         found.sort_unstable();
         assert_eq!(found, [128, 256]);
-        assert_eq!(largest(dir.path(), "snap").count(), 0);
+        assert_eq!(file_sizes(dir.path(), "snap").count(), 0);
     }
 }
