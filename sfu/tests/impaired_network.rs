@@ -2,7 +2,7 @@
 
 use crate::support::{DirectSignal, Node, nodes, until};
 use client::media::{OnPicture, Viewer, ViewerOptions};
-use emulator::{Burst, Proxy, Weather};
+use emulator::{Burst, Proxy, LinkProfile};
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -14,7 +14,7 @@ const VIEWERS: usize = 6;
 /// Frames that each viewer waits for.
 const FRAMES: u64 = 160;
 
-const IMPAIRMENTS: Weather = Weather {
+const IMPAIRMENTS: LinkProfile = LinkProfile {
     loss_ppm: 0,
     // One datagram in 200 starts a burst, which drops about three.
     burst: Some(Burst {

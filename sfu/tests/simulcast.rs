@@ -3,7 +3,7 @@
 
 use crate::support::simulcast::{LAYERS, SimulcastPublisher, SimulcastViewer, packets};
 use crate::support::{Node, nodes, within};
-use emulator::{Proxy, Rate, Weather};
+use emulator::{Proxy, Rate, LinkProfile};
 use sfu::{LayerPreference, MediaError, Options, TonicControl};
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
@@ -32,14 +32,14 @@ async fn viewer(node: &Node, via: Option<SocketAddr>) -> SimulcastViewer {
 }
 
 /// A link with the given bandwidth, 20 ms of delay and a 500 ms queue.
-fn link(bits_per_s: u64) -> Weather {
-    Weather {
+fn link(bits_per_s: u64) -> LinkProfile {
+    LinkProfile {
         delay: Duration::from_millis(20),
         rate: Some(Rate {
             bits_per_s,
             queue_bytes: bits_per_s / 16,
         }),
-        ..Weather::default()
+        ..LinkProfile::default()
     }
 }
 
@@ -76,17 +76,17 @@ async fn layer_follows_the_available_bandwidth() {
     let mut nodes = nodes(&["east"]).await;
     let publisher = publisher(&nodes[0]).await;
     nodes[0].up().await;
-    let proxy = Proxy::start(nodes[0].media.udp_addr(), Weather::default(), link(8_000_000), 3)
+    let proxy = Proxy::start(nodes[0].media.udp_addr(), LinkProfile::default(), link(8_000_000), 3)
         .await
         .unwrap();
     let viewer = viewer(&nodes[0], Some(proxy.address)).await;
     viewer.until("the highest layer", |seen| seen.height == 720).await;
-    proxy.change(Weather::default(), link(900_000));
+    proxy.change(LinkProfile::default(), link(900_000));
     let seen = viewer.until("a lower layer", |seen| seen.height < 720).await;
     let from = seen.frames;
     let seen = viewer.until("100 more frames", |seen| seen.frames >= from + 100).await;
     assert!(seen.height < 720, "it stays where it fits: {seen:?}");
-    proxy.change(Weather::default(), link(8_000_000));
+    proxy.change(LinkProfile::default(), link(8_000_000));
     viewer.until("the highest layer again", |seen| seen.height == 720).await;
     viewer.stop().await;
     publisher.stop().await;

@@ -2,7 +2,7 @@
 
 use crate::support::{Node, connect_peers, until};
 use async_trait::async_trait;
-use emulator::{Counts, Proxy, Weather};
+use emulator::{LinkStats, Proxy, LinkProfile};
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
 use sfu::{ControlError, Peer, RelayControl, TonicControl};
 use std::net::SocketAddr;
@@ -43,8 +43,8 @@ impl RelayControl for Link {
     }
 }
 
-async fn proxy(target: SocketAddr, weather: Weather, seed: u64) -> Proxy {
-    Proxy::start(target, weather, Weather::default(), seed).await.unwrap()
+async fn proxy(target: SocketAddr, weather: LinkProfile, seed: u64) -> Proxy {
+    Proxy::start(target, weather, LinkProfile::default(), seed).await.unwrap()
 }
 
 /// Packet counts of one run.
@@ -55,8 +55,8 @@ struct LossStats {
     lost: u64,
     /// Recovered by FEC.
     fec_recovered: u64,
-    down: Counts,
-    up: Counts,
+    down: LinkStats,
+    up: LinkStats,
 }
 
 /// At most one packet in this many may stay lost. Retransmissions have real-time deadlines, so without timing limits it
@@ -66,7 +66,7 @@ fn packets_per_loss() -> u64 {
 }
 
 /// Streams to viewers at a relay over a trunk with the given impairments.
-async fn stream_over(weather: Weather) -> LossStats {
+async fn stream_over(weather: LinkProfile) -> LossStats {
     let (name, named) = watch::channel(None);
     let link = Link {
         inner: TonicControl::plain(),
@@ -95,8 +95,8 @@ async fn stream_over(weather: Weather) -> LossStats {
         packets: stats.iter().map(|s| s.packets).sum(),
         lost: stats.iter().map(|s| s.lost).sum(),
         fec_recovered: stats.iter().map(|s| s.fec_recovered).sum(),
-        down: down.seen().there,
-        up: up.seen().there,
+        down: down.stats().forward,
+        up: up.stats().forward,
     };
     for viewer in viewers {
         viewer.stop().await;
@@ -121,10 +121,10 @@ async fn stream_over(weather: Weather) -> LossStats {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nacks_repair_a_lossy_trunk() {
-    let result = stream_over(Weather {
+    let result = stream_over(LinkProfile {
         loss_ppm: 20_000,
         delay: Duration::from_millis(40),
-        ..Weather::default()
+        ..LinkProfile::default()
     })
     .await;
     assert!(
@@ -139,10 +139,10 @@ async fn nacks_repair_a_lossy_trunk() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fec_recovers_most_loss_on_a_long_trunk() {
-    let result = stream_over(Weather {
+    let result = stream_over(LinkProfile {
         loss_ppm: 20_000,
         delay: Duration::from_millis(90),
-        ..Weather::default()
+        ..LinkProfile::default()
     })
     .await;
     assert!(

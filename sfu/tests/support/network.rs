@@ -6,7 +6,7 @@
 use super::{DirectSignal, Node, port_of};
 use async_trait::async_trait;
 use client::media::{MediaClientError, Signal};
-use emulator::{Heading, Proxy, Weather};
+use emulator::{Direction, Proxy, LinkProfile};
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
 use sfu::{ControlError, Options, Peer, RelayControl, TonicControl};
 use std::collections::{BTreeSet, HashMap};
@@ -21,10 +21,10 @@ const KEYFRAME_REQUEST_LEN: usize = 42;
 /// Longer trunk datagrams carry video. The test audio is silence and stays below this size.
 const MEDIA_MIN: usize = 100;
 
-fn dead() -> Weather {
-    Weather {
+fn dead() -> LinkProfile {
+    LinkProfile {
         loss_ppm: 1_000_000,
-        ..Weather::default()
+        ..LinkProfile::default()
     }
 }
 
@@ -43,7 +43,7 @@ struct Link {
 
 /// All links of a test cluster, by (child, parent).
 pub struct Network {
-    weather: fn(u64, u64) -> Weather,
+    weather: fn(u64, u64) -> LinkProfile,
     links: tokio::sync::Mutex<HashMap<(u64, u64), Link>>,
     keyframe_requests: Arc<AtomicU64>,
     dead: watch::Sender<BTreeSet<u64>>,
@@ -53,7 +53,7 @@ pub struct Network {
 
 impl Network {
     /// `weather` gives the one-way impairments from one node to another.
-    pub fn new(weather: fn(u64, u64) -> Weather) -> Arc<Network> {
+    pub fn new(weather: fn(u64, u64) -> LinkProfile) -> Arc<Network> {
         Arc::new(Network {
             weather,
             links: tokio::sync::Mutex::default(),
@@ -120,13 +120,13 @@ impl Network {
         }
         let (flow, requests) = (Arc::<Flow>::default(), self.keyframe_requests.clone());
         let counted = flow.clone();
-        let down = move |_: Heading, bytes: &[u8]| {
+        let down = move |_: Direction, bytes: &[u8]| {
             if bytes.len() > MEDIA_MIN {
                 counted.datagrams.fetch_add(1, Ordering::Relaxed);
                 counted.bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
             }
         };
-        let up = move |_: Heading, bytes: &[u8]| {
+        let up = move |_: Direction, bytes: &[u8]| {
             requests.fetch_add(u64::from(bytes.len() == KEYFRAME_REQUEST_LEN), Ordering::Relaxed);
         };
         let there = match self.muted.lock().unwrap().contains(&parent.0) {
@@ -135,8 +135,8 @@ impl Network {
         };
         let back = (self.weather)(child.0, parent.0);
         let seed = child.0 << 32 | parent.0;
-        let down = Proxy::start_seen_by(child.1, (there, there), seed, Arc::new(down));
-        let up = Proxy::start_seen_by(parent.1, (back, back), !seed, Arc::new(up));
+        let down = Proxy::start_with_tap(child.1, (there, there), seed, Arc::new(down));
+        let up = Proxy::start_with_tap(parent.1, (back, back), !seed, Arc::new(up));
         let link = Link {
             down: down.await.expect("a line"),
             up: up.await.expect("a line"),
@@ -206,11 +206,11 @@ pub struct CapturedPacket {
 }
 
 impl CapturedPacket {
-    fn read(heading: Heading, bytes: &[u8]) -> Option<CapturedPacket> {
+    fn read(heading: Direction, bytes: &[u8]) -> Option<CapturedPacket> {
         let head: &[u8; 12] = bytes.first_chunk().filter(|head| (128..192).contains(&head[0]))?;
         Some(CapturedPacket {
             at: Instant::now(),
-            to_node: heading == Heading::There,
+            to_node: heading == Direction::Forward,
             head: [head[0], head[1]],
             sequence: u16::from_be_bytes([head[2], head[3]]),
             ssrc: u32::from_be_bytes([head[8], head[9], head[10], head[11]]),
@@ -270,8 +270,8 @@ impl Signal for CapturingSignal {
         let capture = self.capture.clone();
         let observer =
             move |heading, bytes: &[u8]| capture.lock().unwrap().extend(CapturedPacket::read(heading, bytes));
-        let clear = Weather::default();
-        let proxy = Proxy::start_seen_by(target, (clear, clear), 0, Arc::new(observer)).await;
+        let clear = LinkProfile::default();
+        let proxy = Proxy::start_with_tap(target, (clear, clear), 0, Arc::new(observer)).await;
         let proxy = proxy.expect("a wire");
         let answer = answer.replace(&port.to_string(), &proxy.address.port().to_string());
         self.proxies.lock().unwrap().push(proxy);

@@ -1,0 +1,272 @@
+//! An index over a history, built once in O(n log n) and shared by all checkers.
+//!
+//! It pairs each invocation with its completion, groups the attempts of a bid by idempotency key, and turns faults into
+//! intervals. Each auction's reference log is the longest one that any replica dumped. C2 compares the others with it.
+
+use crate::history::{
+    Backlog, ClockStall, Completion, End, FaultEvent, History, Invocation, Located, Location, Log, Meta, Nanos, Record,
+    Role, Subscription, VideoFrame, ViewerEvent,
+};
+use std::collections::{BTreeMap, HashMap};
+
+/// An invocation and its completion.
+#[derive(Debug)]
+pub(crate) struct Op<'h> {
+    pub(crate) inv: &'h Invocation,
+    pub(crate) inv_at: Location,
+    /// `None` if the operation never completed, which counts as an unknown outcome.
+    pub(crate) ret: Option<(&'h Completion, Location)>,
+}
+
+impl<'h> Op<'h> {
+    /// The completion, if it is `ok`.
+    pub(crate) fn ok(&self) -> Option<&'h Completion> {
+        self.ret.map(|(ret, _)| ret).filter(|ret| ret.st == "ok")
+    }
+
+    /// The completion, if it is `fail`.
+    pub(crate) fn fail(&self) -> Option<&'h Completion> {
+        self.ret.map(|(ret, _)| ret).filter(|ret| ret.st == "fail")
+    }
+
+    /// Whether the operation may or may not have taken effect.
+    pub(crate) fn unknown(&self) -> bool {
+        self.ok().is_none() && self.fail().is_none()
+    }
+
+    /// The key shared by all attempts of a bid. Absent fields are empty.
+    pub(crate) fn key(&self) -> BidKey<'h> {
+        let or_empty = |field: &'h Option<String>| field.as_deref().unwrap_or("");
+        (&self.inv.a, or_empty(&self.inv.bidder), or_empty(&self.inv.idem))
+    }
+
+    /// The operation's history lines.
+    pub(crate) fn lines(&self) -> Vec<Location> {
+        std::iter::once(self.inv_at)
+            .chain(self.ret.map(|(_, location)| location))
+            .collect()
+    }
+}
+
+/// Identifies a bid: (auction, bidder, idempotency key).
+pub(crate) type BidKey<'h> = (&'h str, &'h str, &'h str);
+
+/// The dumped logs of one auction.
+#[derive(Debug, Default)]
+pub(crate) struct Auction<'h> {
+    /// Each node's log, in dump order.
+    pub(crate) logs: BTreeMap<u64, Vec<&'h Located<Record>>>,
+    /// The reference log: the longest one, sorted by `seq`.
+    pub(crate) versions: Vec<(&'h Log, Location)>,
+    pub(crate) shard: u32,
+    /// The version of the first close event.
+    pub(crate) closed: Option<u64>,
+}
+
+impl<'h> Auction<'h> {
+    /// The event that created version `seq`.
+    pub(crate) fn version(&self, seq: u64) -> Option<&(&'h Log, Location)> {
+        let index = usize::try_from(seq.checked_sub(1)?).ok()?;
+        self.versions.get(index).filter(|(log, _)| log.seq == seq)
+    }
+}
+
+/// The interval during which a fault was active.
+#[derive(Clone, Debug)]
+pub(crate) struct Fault<'h> {
+    pub(crate) from: Nanos,
+    /// The end of the run if the fault never stopped.
+    pub(crate) to: Nanos,
+    pub(crate) nem: &'h FaultEvent,
+}
+
+/// A history's records, grouped by type and linked to each other.
+#[derive(Debug, Default)]
+pub(crate) struct HistoryIndex<'h> {
+    pub(crate) metas: Vec<(&'h Meta, Location)>,
+    pub(crate) ends: Vec<(&'h End, Location)>,
+    /// Sorted by invocation time.
+    pub(crate) ops: Vec<Op<'h>>,
+    /// Completions without a matching invocation.
+    pub(crate) orphans: Vec<(&'h Completion, Location)>,
+    /// Invocations that reuse an operation id.
+    pub(crate) reused: Vec<Location>,
+    /// The attempts of each bid, as indices into `ops`.
+    pub(crate) bids: HashMap<BidKey<'h>, Vec<usize>>,
+    pub(crate) auctions: BTreeMap<&'h str, Auction<'h>>,
+    /// Sorted by time.
+    pub(crate) events: Vec<(&'h ViewerEvent, Location)>,
+    pub(crate) subscriptions: Vec<(&'h Subscription, Location)>,
+    pub(crate) faults: Vec<Fault<'h>>,
+    pub(crate) nemesis: Vec<(&'h FaultEvent, Location)>,
+    pub(crate) stalls: Vec<(&'h ClockStall, Location)>,
+    /// Sorted by leader epoch, then by node.
+    pub(crate) backlogs: Vec<(&'h Backlog, Location)>,
+    pub(crate) roles: Vec<&'h Role>,
+    pub(crate) frames: Vec<(&'h VideoFrame, Location)>,
+    /// Latest time of any operation, viewer or nemesis record.
+    pub(crate) last: Nanos,
+    /// Earliest such time.
+    pub(crate) first: Nanos,
+}
+
+impl<'h> HistoryIndex<'h> {
+    pub(crate) fn of(history: &'h History) -> HistoryIndex<'h> {
+        let mut index = HistoryIndex {
+            first: Nanos::MAX,
+            last: Nanos::MIN,
+            ..HistoryIndex::default()
+        };
+        let mut by_op: HashMap<u64, usize> = HashMap::new();
+        let mut rets = Vec::new();
+        for at in &history.records {
+            let location = at.location;
+            let t = match &at.record {
+                Record::Invocation(inv) => {
+                    if by_op.insert(inv.op, index.ops.len()).is_some() {
+                        index.reused.push(location);
+                    }
+                    index.ops.push(Op {
+                        inv,
+                        inv_at: location,
+                        ret: None,
+                    });
+                    Some(inv.t)
+                }
+                Record::Completion(ret) => {
+                    rets.push((ret, location));
+                    Some(ret.t)
+                }
+                Record::ViewerEvent(evt) => {
+                    index.events.push((evt, location));
+                    Some(evt.t)
+                }
+                Record::Subscription(sub) => {
+                    index.subscriptions.push((sub, location));
+                    Some(sub.t)
+                }
+                Record::FaultEvent(nem) => {
+                    index.nemesis.push((nem, location));
+                    Some(nem.t)
+                }
+                other => index.add_untimed(other, at),
+            };
+            if let Some(t) = t {
+                (index.first, index.last) = (index.first.min(t), index.last.max(t));
+            }
+        }
+        index.pair_completions(&by_op, rets);
+        index.sort_and_link();
+        index
+    }
+
+    fn add_untimed(&mut self, record: &'h Record, at: &'h Located<Record>) -> Option<Nanos> {
+        match record {
+            Record::Meta(meta) => self.metas.push((meta, at.location)),
+            Record::End(end) => self.ends.push((end, at.location)),
+            Record::ClockStall(held) => self.stalls.push((held, at.location)),
+            Record::Backlog(behind) => self.backlogs.push((behind, at.location)),
+            Record::Role(role) => self.roles.push(role),
+            Record::VideoFrame(med) => self.frames.push((med, at.location)),
+            Record::Log(log) if log.ty != "chat" => {
+                let auction = self.auctions.entry(&log.a).or_default();
+                auction.shard = log.shard;
+                auction.logs.entry(log.node).or_default().push(at);
+            }
+            _ => {}
+        }
+        None
+    }
+
+    fn pair_completions(&mut self, by_op: &HashMap<u64, usize>, rets: Vec<(&'h Completion, Location)>) {
+        for (ret, location) in rets {
+            match by_op.get(&ret.op).and_then(|i| self.ops.get_mut(*i)) {
+                Some(op) if op.inv.p == ret.p && op.ret.is_none() => op.ret = Some((ret, location)),
+                _ => self.orphans.push((ret, location)),
+            }
+        }
+        self.ops.sort_by_key(|op| (op.inv.t, op.inv_at));
+    }
+
+    fn sort_and_link(&mut self) {
+        for (i, op) in self.ops.iter().enumerate().filter(|(_, op)| op.inv.f == "bid") {
+            self.bids.entry(op.key()).or_default().push(i);
+        }
+        for auction in self.auctions.values_mut() {
+            let longest = auction.logs.values().rev().max_by_key(|log| log.len());
+            let mut versions: Vec<_> = longest.into_iter().flatten().filter_map(|at| log_of(at)).collect();
+            versions.sort_by_key(|(log, _)| log.seq);
+            auction.closed = versions
+                .iter()
+                .find(|(log, _)| log.ty == "close")
+                .map(|(log, _)| log.seq);
+            auction.versions = versions;
+        }
+        self.backlogs
+            .sort_by_key(|(b, location)| (b.term, b.turn, b.node, *location));
+        self.events.sort_by_key(|(evt, location)| (evt.t, *location));
+        self.subscriptions.sort_by_key(|(sub, location)| (sub.t, *location));
+        self.nemesis.sort_by_key(|(nem, location)| (nem.t, *location));
+        let mut open: BTreeMap<u64, &'h FaultEvent> = BTreeMap::new();
+        for (nem, _) in &self.nemesis {
+            match nem.ev.as_str() {
+                "start" if nem.eff != "skipped" => {
+                    open.insert(nem.id, nem);
+                }
+                _ => {
+                    if let Some(start) = open.remove(&nem.id) {
+                        self.faults.push(Fault {
+                            from: start.t,
+                            to: nem.t,
+                            nem: start,
+                        });
+                    }
+                }
+            }
+        }
+        let last = self.last;
+        self.faults.extend(open.into_values().map(|nem| Fault {
+            from: nem.t,
+            to: last,
+            nem,
+        }));
+        self.faults.sort_by_key(|fault| (fault.from, fault.to));
+    }
+
+    /// The run's metadata, or defaults if there is none.
+    pub(crate) fn meta(&self) -> Meta {
+        self.metas.first().map(|(meta, _)| (*meta).clone()).unwrap_or_default()
+    }
+
+    /// All attempts of the bid that created `log`.
+    pub(crate) fn attempts(&self, log: &'h Log) -> impl Iterator<Item = &Op<'h>> {
+        self.attempts_by_key((&log.a, &log.bidder, &log.idem))
+    }
+
+    fn attempts_by_key(&self, key: BidKey<'h>) -> impl Iterator<Item = &Op<'h>> {
+        self.bids.get(&key).into_iter().flatten().map(|i| &self.ops[*i])
+    }
+
+    /// The invocation time of an operation. For a bid with a bidder and key, that of its first attempt.
+    pub(crate) fn first_invocation(&self, op: &Op<'h>) -> Nanos {
+        let has_key = op.inv.f == "bid" && op.inv.bidder.is_some() && op.inv.idem.is_some();
+        let earliest = has_key.then(|| self.attempts_by_key(op.key()).map(|op| op.inv.t).min());
+        earliest.flatten().unwrap_or(op.inv.t)
+    }
+
+    /// The earliest time at which `log` can have been created: its bid's first invocation. `None` for other events.
+    pub(crate) fn earliest_creation(&self, log: &'h Log) -> Option<Nanos> {
+        if log.ty != "bid" {
+            return None;
+        }
+        self.attempts(log).map(|op| op.inv.t).min()
+    }
+}
+
+/// A log line of a record.
+pub(crate) fn log_of(at: &Located<Record>) -> Option<(&Log, Location)> {
+    match &at.record {
+        Record::Log(log) => Some((log, at.location)),
+        _ => None,
+    }
+}

@@ -1,0 +1,637 @@
+//! The alert scenarios. Each injects a fault, waits for its alerts to fire, repairs it and waits for them to resolve.
+//!
+//! Each scenario leaves the cluster healthy, so any can run alone (`--only`). The rolling upgrade is last, because it
+//! cannot be undone.
+
+use super::{
+    AlertTest,
+    faults::{FakeMetrics, PartitionProxy, SlowDisk, SmallDisk},
+    load,
+};
+use crate::harness::cluster;
+use anyhow::{Context as _, Result, ensure};
+use client::{Api, ApiOptions};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    process::{Child, Command, Output, Stdio},
+    time::{Duration, Instant},
+};
+
+/// How long a node may take to stop or to be ready.
+const NODE_TIMEOUT: Duration = Duration::from_secs(40);
+/// Time for a media job to use up its five attempts and their backoff.
+const MEDIA_JOB_TIMEOUT: Duration = Duration::from_secs(120);
+/// More concurrent non-WebSocket connections than an edge accepts.
+const CONNECTIONS: usize = 4_400;
+
+/// The scenario names that `--only` accepts, in running order.
+const SCENARIOS: &[&str] = &[
+    "death", "majority", "cut", "blind", "diverged", "leaders", "lag", "damage", "cold", "frozen", "slow", "late",
+    "stalled", "disk", "crowd", "work", "forged", "papers", "stuck", "roll",
+];
+
+/// Runs the selected scenarios and returns their failures.
+pub(super) async fn run_all(
+    test: &mut AlertTest,
+    proxy: &PartitionProxy,
+    disk: &SmallDisk,
+    only: &[String],
+) -> Result<Vec<String>> {
+    for name in only {
+        ensure!(
+            SCENARIOS.contains(&name.as_str()),
+            "unknown scenario {name}; choose from: {}",
+            SCENARIOS.join(", ")
+        );
+    }
+    let mut failures = Vec::new();
+    for name in SCENARIOS
+        .iter()
+        .filter(|name| only.is_empty() || only.iter().any(|o| o == *name))
+    {
+        tracing::info!(scenario = name, "starting");
+        let result = match *name {
+            "death" => node_crash(test).await,
+            "majority" => quorum_loss(test).await,
+            "cut" => partition(test, proxy).await,
+            "blind" => no_targets(test).await,
+            "diverged" => diverged(test).await,
+            "leaders" => leader_churn(test).await,
+            "lag" => replica_lag(test).await,
+            "damage" => wal_corruption(test).await,
+            "cold" => cold_corruption(test).await,
+            "frozen" => clock_stall(test).await,
+            "slow" => slow_fsync(test).await,
+            "late" => late_close(test).await,
+            "stalled" => stalled_fsync(test).await,
+            "disk" => full_disk(test, disk).await,
+            "crowd" => connection_limit(test).await,
+            "work" => failed_media_job(test).await,
+            "forged" => clamped_timestamps(test).await,
+            "papers" => expiring_certificate(test).await,
+            "stuck" => stuck_move(test).await,
+            _ => rolling_upgrade(test).await,
+        };
+        if let Err(error) = result {
+            tracing::error!(scenario = name, "failed: {error:#}");
+            failures.push(format!("{name}: {error:#}"));
+            heal(test, proxy, disk).await?;
+        }
+    }
+    Ok(failures)
+}
+
+/// Undoes all faults after a failed scenario.
+async fn heal(test: &mut AlertTest, proxy: &PartitionProxy, disk: &SmallDisk) -> Result<()> {
+    proxy.set(true);
+    let _ = disk.clear();
+    test.scrape_all()?;
+    for id in 1..=3 {
+        let _ = test.cluster.freeze(id, false);
+        test.cluster.forget_ended(id)?;
+        let _ = test.cluster.spawn(id);
+    }
+    // Start all nodes before waiting: a node is not ready without a quorum.
+    for id in 1..=3 {
+        let api = test.api.clone();
+        test.cluster.ready(id, &api, NODE_TIMEOUT).await?;
+    }
+    Ok(())
+}
+
+async fn restart(test: &mut AlertTest, id: u64) -> Result<()> {
+    let api = test.api.clone();
+    test.cluster.spawn(id)?;
+    test.cluster.ready(id, &api, NODE_TIMEOUT).await
+}
+
+fn admin(test: &mut AlertTest, args: &str) -> Result<Output> {
+    let grpc = test.cluster.grpc(1)?;
+    let out = Command::new(test.cluster.binary())
+        .args(["admin", "--node", &grpc, "--who", "alerts"])
+        .args(args.split_whitespace())
+        .output()?;
+    Ok(out)
+}
+
+fn ensure_success(out: &Output) -> Result<()> {
+    ensure!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+    Ok(())
+}
+
+async fn node_crash(test: &mut AlertTest) -> Result<()> {
+    test.start_timer();
+    test.cluster.kill(3)?;
+    test.expect_firing("SIGKILL of a node", &["RushroomNodeDown"]).await?;
+    test.start_timer();
+    restart(test, 3).await?;
+    test.expect_resolved(&["RushroomNodeDown"]).await?;
+    test.expect_firing("SIGKILL of a node, and its return", &["RushroomNodeCrashed"])
+        .await?;
+    test.cluster.stop(3, NODE_TIMEOUT).await?;
+    test.start_timer();
+    restart(test, 3).await?;
+    test.expect_resolved(&["RushroomNodeCrashed"]).await
+}
+
+async fn quorum_loss(test: &mut AlertTest) -> Result<()> {
+    let alerts = [
+        "RushroomShardLeaderless",
+        "RushroomNodeNotReady",
+        "RushroomBidsUnanswered",
+    ];
+    let _bids = load::bids(&test.api, "majority", 8).await?;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    test.start_timer();
+    test.cluster.kill(2)?;
+    test.cluster.kill(3)?;
+    test.expect_firing("SIGKILL of two nodes under bids", &alerts).await?;
+    test.start_timer();
+    restart(test, 2).await?;
+    restart(test, 3).await?;
+    test.expect_resolved(&alerts).await
+}
+
+async fn partition(test: &mut AlertTest, proxy: &PartitionProxy) -> Result<()> {
+    test.start_timer();
+    proxy.set(false);
+    test.expect_firing("a one-way partition of a node", &["RushroomNodeCutOff"])
+        .await?;
+    test.start_timer();
+    proxy.set(true);
+    test.expect_resolved(&["RushroomNodeCutOff"]).await
+}
+
+async fn no_targets(test: &mut AlertTest) -> Result<()> {
+    test.start_timer();
+    test.prometheus.scrape(&[])?;
+    test.expect_firing("no targets", &["RushroomNotWatched"]).await?;
+    test.start_timer();
+    test.scrape_all()?;
+    test.expect_resolved(&["RushroomNotWatched"]).await
+}
+
+/// Real divergence needs a bug, so this writes the exit marker that a diverged process leaves. The rest is real.
+async fn diverged(test: &mut AlertTest) -> Result<()> {
+    test.cluster.stop(3, NODE_TIMEOUT).await?;
+    std::fs::write(test.dir.join("node3/data/life"), "diverged\n")?;
+    test.start_timer();
+    restart(test, 3).await?;
+    test.expect_firing(
+        "forged: the exit marker of a diverged process",
+        &["RushroomStateDiverged"],
+    )
+    .await?;
+    test.cluster.stop(3, NODE_TIMEOUT).await?;
+    test.start_timer();
+    restart(test, 3).await?;
+    test.expect_resolved(&["RushroomStateDiverged"]).await
+}
+
+async fn leader_churn(test: &mut AlertTest) -> Result<()> {
+    test.start_timer();
+    let until = Instant::now() + Duration::from_secs(60);
+    let mut to = 1;
+    while !test.prometheus.is_firing("RushroomLeadersChange").await? {
+        ensure!(Instant::now() < until, "leadership transfers did not trigger the alert");
+        to = to % 3 + 1;
+        // A transfer to the current leader is rejected, and the next one succeeds.
+        let _ = admin(test, &format!("shard transfer-leader 1 --to {to} --force alerts"))?;
+    }
+    test.expect_firing("repeated leadership transfers of a shard", &["RushroomLeadersChange"])
+        .await?;
+    test.start_timer();
+    test.expect_resolved(&["RushroomLeadersChange"]).await
+}
+
+async fn replica_lag(test: &mut AlertTest) -> Result<()> {
+    let _bids = load::bids(&test.api, "lag", 24).await?;
+    test.start_timer();
+    test.cluster.freeze(3, true)?;
+    test.expect_firing("SIGSTOP of a node under bids", &["RushroomReplicaLags"])
+        .await?;
+    test.start_timer();
+    test.cluster.freeze(3, false)?;
+    test.expect_resolved(&["RushroomReplicaLags"]).await
+}
+
+/// Corrupts a node's WAL. With moves paused, the damaged replica is not replaced.
+async fn wal_corruption(test: &mut AlertTest) -> Result<()> {
+    let alerts = ["RushroomMovesPaused", "RushroomForced"];
+    test.start_timer();
+    ensure_success(&admin(test, "pause --force alerts")?)?;
+    test.expect_firing("`pause --force`", &alerts).await?;
+    {
+        let _bids = load::bids(&test.api, "damage", 16).await?;
+        tokio::time::sleep(Duration::from_secs(3)).await;
+    }
+    test.cluster.stop(3, NODE_TIMEOUT).await?;
+    corrupt_wal(&test.dir.join("node3/data/raft/wal"))?;
+    test.start_timer();
+    test.cluster.spawn(3)?;
+    test.expect_firing("a flipped byte in the log, moves paused", &["RushroomReplicaShut"])
+        .await?;
+    test.start_timer();
+    ensure_success(&admin(test, "go")?)?;
+    let api = test.api.clone();
+    test.cluster.ready(3, &api, NODE_TIMEOUT).await?;
+    test.expect_resolved(&["RushroomReplicaShut", "RushroomMovesPaused", "RushroomForced"])
+        .await
+}
+
+/// Corrupts the on-disk record of a settled auction, then reads it.
+async fn cold_corruption(test: &mut AlertTest) -> Result<()> {
+    let dir = test.dir.join("node3/data/raft/cold");
+    let before = sizes(&dir)?;
+    let auction = load::closed_auction(&test.api, "rotten").await?;
+    let until = Instant::now() + NODE_TIMEOUT;
+    let grew = |(path, size): &(PathBuf, u64)| {
+        let records = path.extension().is_some_and(|extension| extension == "cold");
+        records && *size > before.get(path).copied().unwrap_or(0)
+    };
+    let (path, size) = loop {
+        if let Some(grown) = sizes(&dir)?.into_iter().find(grew) {
+            break grown;
+        }
+        ensure!(Instant::now() < until, "node 3 keeps {auction} in memory");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    };
+    flip_bit(
+        &path,
+        usize::midpoint(before.get(&path).copied().unwrap_or(0) as usize, size as usize),
+    )?;
+    test.start_timer();
+    let third = test.cluster.urls().into_iter().nth(2).context("a third node")?;
+    let own = Api::new(ApiOptions {
+        nodes: vec![third],
+        ..ApiOptions::default()
+    })?;
+    ensure!(own.export(&auction, true).await.is_err(), "a corrupt record was served");
+    test.expect_firing("a flipped byte in a record", &["RushroomColdDamaged"])
+        .await?;
+    test.cluster.stop(3, NODE_TIMEOUT).await?;
+    test.start_timer();
+    restart(test, 3).await?;
+    test.expect_resolved(&["RushroomColdDamaged"]).await?;
+    own.export(&auction, true).await?;
+    Ok(())
+}
+
+/// The sizes of the files in a directory, which may not exist yet.
+fn sizes(dir: &Path) -> Result<BTreeMap<PathBuf, u64>> {
+    if !dir.exists() {
+        return Ok(BTreeMap::new());
+    }
+    let entries = std::fs::read_dir(dir)?.map(|entry| {
+        let entry = entry?;
+        Ok((entry.path(), entry.metadata()?.len()))
+    });
+    entries.collect()
+}
+
+/// Flips a bit in the middle of the fullest WAL segment's data.
+fn corrupt_wal(wal: &Path) -> Result<()> {
+    let mut best: (usize, PathBuf) = Default::default();
+    for path in sizes(wal)?.into_keys() {
+        let bytes = std::fs::read(&path)?;
+        let used = bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0);
+        if used > best.0 {
+            best = (used, path);
+        }
+    }
+    let (used, path) = best;
+    ensure!(used > 4_096, "nothing to corrupt in {}", wal.display());
+    flip_bit(&path, used / 2)
+}
+
+fn flip_bit(path: &Path, at: usize) -> Result<()> {
+    let mut bytes = std::fs::read(path)?;
+    bytes[at] ^= 0x10;
+    tracing::info!(path = %path.display(), at, "a byte flipped");
+    Ok(std::fs::write(path, bytes)?)
+}
+
+async fn clock_stall(test: &mut AlertTest) -> Result<()> {
+    let _bids = load::bids(&test.api, "frozen", 8).await?;
+    test.start_timer();
+    let until = Instant::now() + Duration::from_secs(60);
+    while !test.prometheus.is_firing("RushroomClockHeld").await? {
+        ensure!(Instant::now() < until, "clock stalls did not trigger the alert");
+        for frozen in [true, false] {
+            for id in 1..=3 {
+                test.cluster.freeze(id, frozen)?;
+            }
+            tokio::time::sleep(Duration::from_millis(150)).await;
+        }
+    }
+    test.expect_firing("SIGSTOP of all nodes, 150 ms of each 300", &["RushroomClockHeld"])
+        .await?;
+    test.start_timer();
+    test.expect_resolved(&["RushroomClockHeld"]).await
+}
+
+async fn slow_fsync(test: &mut AlertTest) -> Result<()> {
+    let alerts = ["RushroomFsyncSlow", "RushroomBidsSlow"];
+    let _bids = load::bids(&test.api, "slow", 8).await?;
+    test.start_timer();
+    let slow = slow_disks(test, 400)?;
+    test.expect_firing("every fdatasync delayed by 400 ms", &alerts).await?;
+    test.start_timer();
+    drop(slow);
+    test.expect_resolved(&alerts).await
+}
+
+/// Delays fsync enough to make closes late, but not enough to stall the clock, which would hide the lateness.
+async fn late_close(test: &mut AlertTest) -> Result<()> {
+    let _closes = load::closes(&test.api, "late", 6).await?;
+    test.start_timer();
+    let slow = slow_disks(test, 130)?;
+    test.expect_firing("every fdatasync delayed by 130 ms", &["RushroomCloseLate"])
+        .await?;
+    test.start_timer();
+    drop(slow);
+    test.expect_resolved(&["RushroomCloseLate"]).await
+}
+
+fn slow_disks(test: &AlertTest, delay_ms: u64) -> Result<Vec<SlowDisk>> {
+    test.cluster
+        .pids()
+        .iter()
+        .map(|pid| SlowDisk::of(*pid, delay_ms))
+        .collect()
+}
+
+async fn stalled_fsync(test: &mut AlertTest) -> Result<()> {
+    let _bids = load::bids(&test.api, "stalled", 8).await?;
+    let pid = *test.cluster.pids().get(2).context("three nodes")?;
+    test.start_timer();
+    let slow = SlowDisk::of(pid, 5_000)?;
+    test.expect_firing("one node's fdatasync delayed by 5 s", &["RushroomFsyncStalled"])
+        .await?;
+    test.start_timer();
+    drop(slow);
+    test.expect_resolved(&["RushroomFsyncStalled"]).await
+}
+
+async fn full_disk(test: &mut AlertTest, disk: &SmallDisk) -> Result<()> {
+    let _bids = load::bids(&test.api, "disk", 24).await?;
+    test.start_timer();
+    let until = Instant::now() + Duration::from_secs(60);
+    while !test.prometheus.is_firing("RushroomDiskFills").await? {
+        ensure!(Instant::now() < until, "the filling disk did not trigger the alert");
+        disk.fill_until(disk.free()?.saturating_sub(512 << 10).max(48 << 20))?;
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+    test.expect_firing("a small disk that fills", &["RushroomDiskFills"])
+        .await?;
+    test.start_timer();
+    disk.fill_until(20 << 20)?;
+    test.expect_firing("a small disk, 20 MiB free", &["RushroomDiskLow"])
+        .await?;
+    test.start_timer();
+    // Leave less than one segment free, so that the WAL uses its preallocated ones. Bids alone would take minutes to
+    // get there. Many drafts would use up the spare segment, and stop the node, between two scrapes.
+    let _drafts = load::drafts(&test.api, "disk", 2).await?;
+    disk.fill_until(512 << 10)?;
+    test.expect_firing("a full disk, under bids and drafts", &["RushroomDiskFull"])
+        .await?;
+    test.start_timer();
+    disk.clear()?;
+    test.expect_resolved(&["RushroomDiskFull", "RushroomDiskLow", "RushroomDiskFills"])
+        .await
+}
+
+async fn connection_limit(test: &mut AlertTest) -> Result<()> {
+    let url = test.cluster.urls().into_iter().next().context("a node")?;
+    let address = url.trim_start_matches("http://").to_owned();
+    test.start_timer();
+    let mut connections = Vec::with_capacity(CONNECTIONS);
+    let until = Instant::now() + Duration::from_secs(60);
+    while !test.prometheus.is_firing("RushroomEdgeFull").await? {
+        ensure!(Instant::now() < until, "the connection limit did not trigger the alert");
+        // The edge closes idle connections, so open new ones.
+        connections.clear();
+        for _ in 0..CONNECTIONS {
+            connections.extend(tokio::net::TcpStream::connect(&address).await);
+        }
+    }
+    test.expect_firing("4,400 connections at once", &["RushroomEdgeFull"])
+        .await?;
+    test.start_timer();
+    drop(connections);
+    test.expect_resolved(&["RushroomEdgeFull"]).await
+}
+
+/// Puts a file where an item's media directory belongs, so that storing an image fails.
+async fn failed_media_job(test: &mut AlertTest) -> Result<()> {
+    let items = test.dir.join("node1/data/items/items");
+    std::fs::create_dir_all(&items)?;
+    std::fs::write(items.join("no-folder"), "")?;
+    let image = load::upload_image(&test.api, "no-folder").await?;
+    let until = Instant::now() + MEDIA_JOB_TIMEOUT;
+    while image.job_status().await? != "given_up" {
+        ensure!(
+            Instant::now() < until,
+            "the media job did not fail although its image cannot be stored"
+        );
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+    test.start_timer();
+    test.expect_firing("a file in place of an item's directory", &["RushroomWorkGivenUp"])
+        .await?;
+    std::fs::remove_file(items.join("no-folder"))?;
+    test.start_timer();
+    image.delete().await?;
+    test.expect_resolved(&["RushroomWorkGivenUp"]).await
+}
+
+/// Serves fake metrics, because neither a faulty leader nor a faulty system clock is available.
+async fn clamped_timestamps(test: &mut AlertTest) -> Result<()> {
+    clock_step(test).await?;
+    let metrics = FakeMetrics::serve("rushroom_shard_clamped_stamps_total{shard=\"1\"}").await?;
+    let mut targets = test.cluster.urls();
+    targets.push(metrics.url.clone());
+    test.prometheus.scrape(&targets)?;
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    test.start_timer();
+    metrics.set(1);
+    test.expect_firing("forged: a fake value of the counter", &["RushroomStampsClamped"])
+        .await?;
+    test.start_timer();
+    test.scrape_all()?;
+    test.expect_resolved(&["RushroomStampsClamped"]).await
+}
+
+async fn clock_step(test: &mut AlertTest) -> Result<()> {
+    let metrics = FakeMetrics::serve("rushroom_raft_unfit{reason=\"clock_step\"}").await?;
+    let mut targets = test.cluster.urls();
+    targets.push(metrics.url.clone());
+    test.prometheus.scrape(&targets)?;
+    test.start_timer();
+    metrics.set(1);
+    test.expect_firing("forged: a fake value of the gauge", &["RushroomClockUnfit"])
+        .await?;
+    test.start_timer();
+    test.scrape_all()?;
+    test.expect_resolved(&["RushroomClockUnfit"]).await
+}
+
+/// A child process that is killed on drop.
+struct ChildGuard(Child);
+
+impl Drop for ChildGuard {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn node_cli(test: &AlertTest, args: &str) -> Result<()> {
+    let out = Command::new(test.cluster.binary())
+        .args(["node"])
+        .args(args.split_whitespace())
+        .output()?;
+    ensure_success(&out)
+}
+
+/// Runs a standalone node with a certificate valid for 5 days, then renews it for 90.
+async fn expiring_certificate(test: &mut AlertTest) -> Result<()> {
+    let node_dir = test.dir.join("papers");
+    let _ = std::fs::remove_dir_all(&node_dir);
+    std::fs::create_dir_all(&node_dir)?;
+    let at = |name: &str| node_dir.join(name).display().to_string();
+    node_cli(test, &format!("init-ca --out {}", at("ca")))?;
+    node_cli(
+        test,
+        &format!("cert --ca {} --node 9 --days 5 --out {}", at("ca"), at("now")),
+    )?;
+    let (http, grpc) = (
+        cluster::free_tcp_port(&mut test.rng)?,
+        cluster::free_tcp_port(&mut test.rng)?,
+    );
+    let text = format!(
+        "[node]\nid = 9\ndir = \"{}\"\n[http]\nlisten = \"127.0.0.1:{http}\"\n[grpc]\nlisten = \"127.0.0.1:{grpc}\"\n[cluster]\nshards = 1\n\
+         [tls]\nca = \"{}\"\ncert = \"{}\"\nkey = \"{}\"\nlook_ms = 500\n",
+        at("data"),
+        at("ca/ca.crt"),
+        at("now/node-9.crt"),
+        at("now/node-9.key"),
+    );
+    std::fs::write(node_dir.join("node.toml"), text)?;
+    let _node = start_node(test, &node_dir)?;
+    let mut targets = test.cluster.urls();
+    targets.push(format!("http://127.0.0.1:{http}"));
+    test.start_timer();
+    test.prometheus.scrape(&targets)?;
+    test.expect_firing("a certificate for five days", &["RushroomCertExpires"])
+        .await?;
+    test.start_timer();
+    node_cli(
+        test,
+        &format!("cert --ca {} --node 9 --days 90 --out {}", at("ca"), at("new")),
+    )?;
+    for file in ["node-9.key", "node-9.crt"] {
+        std::fs::rename(node_dir.join("new").join(file), node_dir.join("now").join(file))?;
+    }
+    test.expect_resolved(&["RushroomCertExpires"]).await?;
+    failed_handshakes(test, grpc).await?;
+    test.scrape_all()
+}
+
+/// Connects repeatedly to a node's TLS port in plaintext.
+async fn failed_handshakes(test: &mut AlertTest, port: u16) -> Result<()> {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    test.start_timer();
+    let until = Instant::now() + Duration::from_secs(60);
+    while !test.prometheus.is_firing("RushroomTlsFails").await? {
+        ensure!(Instant::now() < until, "failed handshakes did not trigger the alert");
+        for _ in 0..8 {
+            let mut stream = tokio::net::TcpStream::connect(("127.0.0.1", port)).await?;
+            stream.write_all(b"GET / HTTP/1.1\r\n\r\n").await?;
+            // The node closes or resets the connection.
+            let _ = stream.read(&mut [0; 64]).await;
+        }
+    }
+    test.expect_firing("repeated plaintext connections to a TLS port", &["RushroomTlsFails"])
+        .await?;
+    test.start_timer();
+    test.expect_resolved(&["RushroomTlsFails"]).await
+}
+
+fn start_node(test: &AlertTest, node_dir: &std::path::Path) -> Result<ChildGuard> {
+    let log = std::fs::File::create(node_dir.join("node.log"))?;
+    let child = Command::new(test.cluster.binary())
+        .args(["node", "--config"])
+        .arg(node_dir.join("node.toml"))
+        .args(["--die-with", &std::process::id().to_string()])
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(log)
+        .spawn()?;
+    Ok(ChildGuard(child))
+}
+
+/// Adds a fourth node and pauses it while replicas move to it.
+async fn stuck_move(test: &mut AlertTest) -> Result<()> {
+    let node_dir = test.dir.join("node4");
+    let _ = std::fs::remove_dir_all(&node_dir);
+    std::fs::create_dir_all(&node_dir)?;
+    let (settings, _) = test.cluster.files(1)?;
+    let template: toml::Table = toml::from_str(&std::fs::read_to_string(settings)?)?;
+    let secret = template["cluster"]["secret"].as_str().context("a secret")?.to_owned();
+    let (http, grpc) = (
+        cluster::free_tcp_port(&mut test.rng)?,
+        cluster::free_tcp_port(&mut test.rng)?,
+    );
+    let text = format!(
+        "[node]\nid = 4\nzone = \"d\"\nregion = \"tokyo\"\ndir = \"{}\"\n[http]\nlisten = \"127.0.0.1:{http}\"\n\
+         [grpc]\nlisten = \"127.0.0.1:{grpc}\"\n[cluster]\nsecret = \"{secret}\"\njoin = \"{}\"\n[log]\nsegment_bytes = 1048576\n",
+        node_dir.join("data").display(),
+        test.cluster.grpc(1)?
+    );
+    std::fs::write(node_dir.join("node.toml"), text)?;
+    let node = start_node(test, &node_dir)?;
+    let pid = rustix::process::Pid::from_raw(i32::try_from(node.0.id())?).context("a pid")?;
+    let until = Instant::now() + NODE_TIMEOUT;
+    loop {
+        let now: serde_json::Value = serde_json::from_slice(&admin(test, "--json status")?.stdout)?;
+        if now["moves"].as_array().is_some_and(|moves| !moves.is_empty()) {
+            break;
+        }
+        ensure!(Instant::now() < until, "nothing moved to the new node: {now:#}");
+    }
+    test.start_timer();
+    rustix::process::kill_process(pid, rustix::process::Signal::STOP)?;
+    test.expect_firing("SIGSTOP of a node that replicas move to", &["RushroomMoveStuck"])
+        .await?;
+    test.start_timer();
+    rustix::process::kill_process(pid, rustix::process::Signal::CONT)?;
+    test.expect_resolved(&["RushroomMoveStuck"]).await?;
+    // Remove it again, because the rolling upgrade expects three nodes.
+    ensure_success(&admin(test, "node decommission 4 --wait --timeout 150")?)?;
+    drop(node);
+    Ok(())
+}
+
+/// Upgrades the nodes to `RUSHROOM_NEXT_BIN`, then raises the cluster version.
+async fn rolling_upgrade(test: &mut AlertTest) -> Result<()> {
+    let next = std::env::var_os("RUSHROOM_NEXT_BIN")
+        .context("RUSHROOM_NEXT_BIN must name the `rushroom` binary to upgrade to")?;
+    test.cluster.use_binary(next.as_ref());
+    for id in 1..=3 {
+        test.cluster.stop(id, NODE_TIMEOUT).await?;
+        test.start_timer();
+        restart(test, id).await?;
+        if id == 2 {
+            test.expect_firing("two builds side by side", &["RushroomVersionsMixed"])
+                .await?;
+        }
+    }
+    test.expect_resolved(&["RushroomVersionsMixed"]).await?;
+    test.expect_firing("an upgrade without `cluster upgrade`", &["RushroomUpgradeOpen"])
+        .await?;
+    test.start_timer();
+    ensure_success(&admin(test, "cluster upgrade --to 5")?)?;
+    test.expect_resolved(&["RushroomUpgradeOpen"]).await
+}

@@ -1,0 +1,102 @@
+//! Mutation tests of the checkers: a correct simulated run must pass, and each injected bug must fail exactly the
+//! expected checkers.
+//!
+//! ```text
+//!   seed, mutant --> model (a small auction service, written from the history format) --> History --> check
+//! ```
+//!
+//! A hand-written history shows only that a checker reads its records. Finding one bug among ten thousand correct
+//! records, while the other checkers stay silent, shows that it is both sensitive and specific.
+
+mod model;
+mod mutants;
+
+pub(crate) use mutants::{MUTANTS, Mutant};
+
+use judge::{
+    check::{Report, Status, check},
+    history::History,
+};
+
+/// Simulates a run with one mutant and checks its history.
+fn run(seed: u64, mutant: Mutant) -> (History, Report) {
+    let history = History::of(&model::simulate(seed, mutant));
+    let report = check(&history);
+    (history, report)
+}
+
+/// Runs every mutant with one seed and prints a row for each. Returns whether all results were as expected.
+pub(crate) fn run_all(seed: u64, out: &mut dyn std::fmt::Write) -> Result<bool, std::fmt::Error> {
+    let mut all_expected = true;
+    for row in MUTANTS {
+        let (history, report) = run(seed, row.mutant);
+        let expected = report.failed() == row.caught && report.status() == row.status;
+        let (caught, mark) = (
+            report.failed().join(" "),
+            if expected { "as expected" } else { "WRONG" },
+        );
+        writeln!(
+            out,
+            "{:<16}{:<54}{:<9}{caught:<8} {mark}",
+            format!("{:?}", row.mutant),
+            row.what,
+            report.status().word()
+        )?;
+        if !expected {
+            all_expected = false;
+            report.print(&history, out)?;
+        }
+    }
+    Ok(all_expected)
+}
+
+/// The exit status for the result of `run_all`.
+pub(crate) fn status(all_expected: bool) -> Status {
+    if all_expected { Status::Pass } else { Status::Fail }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use std::collections::BTreeSet;
+
+    fn expect(seed: u64, mutant: Mutant, status: Status, caught: &[&str]) {
+        let (history, report) = run(seed, mutant);
+        let mut text = String::new();
+        report.print(&history, &mut text).unwrap();
+        let replay = format!("replay: chaos mutation --seed {seed}");
+        assert_eq!(
+            (report.status(), report.failed()),
+            (status, caught.to_vec()),
+            "{mutant:?}, {replay}\n{text}"
+        );
+    }
+
+    #[test]
+    fn a_correct_run_passes_with_any_seed() {
+        for seed in 1..=3 {
+            expect(seed, Mutant::Correct, Status::Pass, &[]);
+        }
+    }
+
+    #[test]
+    fn each_mutant_fails_exactly_its_checkers() {
+        for row in MUTANTS {
+            expect(4, row.mutant, row.status, row.caught);
+        }
+    }
+
+    #[test]
+    fn every_checker_has_a_mutant() {
+        let caught: BTreeSet<_> = MUTANTS.iter().flat_map(|row| row.caught.iter().copied()).collect();
+        let all: BTreeSet<_> = (1..=12).chain([14]).map(|n| format!("C{n}")).collect();
+        assert_eq!(caught.into_iter().map(String::from).collect::<BTreeSet<_>>(), all);
+        // C13 never fails a run. It makes it unknown.
+        assert!(
+            MUTANTS
+                .iter()
+                .any(|row| row.mutant == Mutant::LowCoverage && row.status == Status::Unknown)
+        );
+    }
+}

@@ -1,0 +1,106 @@
+//! Samples every replica's Raft role ten times a second (`role` records), and the backlogs that it reports (`behind`).
+//!
+//! `GET /api/v1/cluster` describes the responding node's own replicas. Each node has its own polling task, so a paused
+//! or dead node only leaves a gap in its own samples. Polling must not disturb the run: it uses separate connections,
+//! one request in flight per node, a short timeout and no retries. Only shards with auctions of the run are recorded,
+//! which bounds the file: 3 nodes and 8 shards give 240 lines of about 90 bytes a second.
+//!
+//! A role change that is reverted between two samples is missed. Live nodes also leave gaps while a peer is paused.
+//! Their response includes the peers' streams, so it waits for the peer, and by then its roles are stale and the
+//! request has timed out.
+
+use super::Recorder;
+use crate::harness::clock;
+use client::{Api, wire::Cluster};
+use judge::history::{Backlog, Record, Role};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use tokio::{task::JoinSet, time::MissedTickBehavior};
+
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+/// Timeout of one sample, which also bounds how stale a recorded role can be.
+pub(crate) const SAMPLE_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// Starts one polling task per node. Dropping the set stops them. `api` must use `SAMPLE_TIMEOUT`.
+pub(crate) fn start(api: &Api, shards: &BTreeSet<u32>, recorder: &Arc<Recorder>) -> JoinSet<()> {
+    let mut tasks = JoinSet::new();
+    for node in 0..api.nodes().len() {
+        tasks.spawn(poll_node(api.pinned(node), shards.clone(), recorder.clone()));
+    }
+    tasks
+}
+
+async fn poll_node(api: Api, shards: BTreeSet<u32>, recorder: Arc<Recorder>) {
+    let mut tick = tokio::time::interval(SAMPLE_INTERVAL);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    loop {
+        tick.tick().await;
+        if let Ok(cluster) = api.cluster().await {
+            let t = clock::now();
+            roles(&cluster, &shards, t).for_each(|role| recorder.write(&Record::Role(role)));
+            backlogs(&cluster, &shards, t).for_each(|behind| recorder.record_backlog(behind));
+        }
+    }
+}
+
+/// The roles of the responding node's replicas of `shards`.
+fn roles(cluster: &Cluster, shards: &BTreeSet<u32>, t: i64) -> impl Iterator<Item = Role> {
+    let node = cluster.me;
+    let ours = cluster.shards.iter().filter(|shard| shards.contains(&shard.id));
+    ours.filter_map(move |shard| {
+        Some(Role {
+            t,
+            node,
+            shard: shard.id,
+            role: shard.role.clone()?,
+            term: shard.term?,
+            applied: shard.applied?,
+        })
+    })
+}
+
+/// The backlogs that the responding node's replicas of `shards` report.
+fn backlogs(cluster: &Cluster, shards: &BTreeSet<u32>, t: i64) -> impl Iterator<Item = Backlog> {
+    let node = cluster.me;
+    let ours = cluster.shards.iter().filter(|shard| shards.contains(&shard.id));
+    ours.flat_map(move |shard| {
+        shard.behind.iter().map(move |behind| Backlog {
+            t,
+            node,
+            shard: shard.id,
+            term: behind.term,
+            turn: behind.turn,
+            base: behind.base,
+            a: behind.auction.clone(),
+            ct: behind.stamp,
+            seq: behind.seq,
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn only_own_replicas_of_the_runs_shards_are_written() {
+        let cluster = serde_json::json!({ "me": 2, "shards": [
+            { "id": 1, "leader": 2, "role": "leader", "term": 7, "applied": 90, "behind": [
+                { "term": 7, "turn": 1, "base": 900, "auction": "x", "stamp": 700, "seq": 3 },
+            ] },
+            { "id": 2, "leader": 1, "role": "follower", "term": 3, "applied": 4 },
+            { "id": 3, "leader": 1 },
+        ] });
+        let cluster: Cluster = serde_json::from_value(cluster).unwrap();
+        let lines: Vec<String> = roles(&cluster, &BTreeSet::from([1, 3, 9]), 5)
+            .map(|role| serde_json::to_string(&Record::Role(role)).unwrap())
+            .collect();
+        let line = r#"{"k":"role","t":5,"node":2,"shard":1,"role":"leader","term":7,"applied":90}"#;
+        assert_eq!(lines, [line]);
+        let lines: Vec<String> = backlogs(&cluster, &BTreeSet::from([1, 3, 9]), 5)
+            .map(|behind| serde_json::to_string(&Record::Backlog(behind)).unwrap())
+            .collect();
+        let line = r#"{"k":"behind","t":5,"node":2,"shard":1,"term":7,"turn":1,"base":900,"a":"x","ct":700,"seq":3}"#;
+        assert_eq!(lines, [line]);
+    }
+}

@@ -1,0 +1,301 @@
+//! The rolling upgrade under load: restart each node on the next build, raise the cluster version, and check that the
+//! old build is then refused.
+//!
+//! ```text
+//!   old old old --> next old old   `cluster upgrade` is refused while old builds run
+//!                   next next next --> cluster upgrade: new rules and a new log entry format
+//!   then:  an existing auction keeps its rules and a new one gets the new rules, on every replica
+//!          the old build refuses its data directory and cannot join, both with [version_newer]
+//! ```
+//!
+//! In the `roll` plan the two builds are one tree, with and without the `next` feature of `node`. Their rules differ in
+//! one thing: from rules 3 on, a bid of more than a thousand times the minimum is rejected. The `from-release` plan
+//! starts from a build of the last release and only restarts the nodes, because it sets no `upgrade_to`.
+//!
+//! What clients observe meanwhile is recorded in the history and left to the checkers.
+
+use crate::harness::cluster::{self, Cluster};
+use anyhow::{Context as _, Result, bail, ensure};
+use client::{Api, ApiError, Role, wire::NewAuction};
+use judge::history::{History, Record};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    path::{Path, PathBuf},
+    process::{Command, Output, Stdio},
+    time::{Duration, Instant},
+};
+
+/// How long a node may take to stop, or to be ready again.
+const NODE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long replicas may take to converge.
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The error code of every version mismatch.
+const VERSION_ERROR: &str = "[version_newer]";
+
+fn next_binary() -> Result<PathBuf> {
+    let path = std::env::var_os("RUSHROOM_NEXT_BIN")
+        .context("RUSHROOM_NEXT_BIN must name the `rushroom` binary to upgrade to (see `make roll`)")?;
+    Ok(path.into())
+}
+
+fn admin(binary: &Path, grpc: &str, args: &str) -> Result<Output> {
+    let out = Command::new(binary)
+        .args(["admin", "--node", grpc, "--who", "chaos"])
+        .args(args.split_whitespace())
+        .output()?;
+    Ok(out)
+}
+
+/// Restarts all nodes with the next build, one after the other.
+///
+/// If the plan raises the cluster version later (`upgrade_to`), that upgrade must be refused while old builds still run.
+pub(super) async fn restart_all(
+    cluster: &mut Cluster,
+    api: &Api,
+    settle: Duration,
+    upgrade_to: Option<u32>,
+) -> Result<()> {
+    let next = next_binary()?;
+    cluster.use_binary(&next);
+    for id in 1..=3 {
+        cluster.stop(id, NODE_TIMEOUT).await?;
+        cluster.spawn(id)?;
+        cluster.ready(id, api, NODE_TIMEOUT).await?;
+        tracing::info!(node = id, "restarted on the next build");
+        if let (1, Some(to)) = (id, upgrade_to) {
+            let refused = admin(&next, &cluster.grpc(1)?, &format!("cluster upgrade --to {to}"))?;
+            let output = String::from_utf8_lossy(&refused.stderr).into_owned();
+            ensure!(
+                !refused.status.success() && output.contains(VERSION_ERROR),
+                "the upgrade was not refused while old builds were running: {output}"
+            );
+        }
+        tokio::time::sleep(settle).await;
+    }
+    Ok(())
+}
+
+/// Raises the cluster's version.
+pub(super) async fn upgrade(to: u32, cluster: &mut Cluster, settle: Duration) -> Result<()> {
+    let (next, grpc) = (next_binary()?, cluster.grpc(2)?);
+    let done = admin(&next, &grpc, &format!("cluster upgrade --to {to}"))?;
+    ensure!(
+        done.status.success(),
+        "the cluster upgrade failed: {}",
+        String::from_utf8_lossy(&done.stderr)
+    );
+    tokio::time::sleep(settle).await;
+    for id in 1..=3 {
+        let output = admin(&next, &cluster.grpc(id)?, "--json cluster version")?;
+        let output: serde_json::Value = serde_json::from_slice(&output.stdout).context("cluster version")?;
+        ensure!(
+            output["cluster_version"] == to,
+            "node {id} does not report the new cluster version: {output}"
+        );
+    }
+    Ok(())
+}
+
+/// Two auctions, started before and after the upgrade, that reveal which rules version applies to each.
+pub(super) struct RulesProbe {
+    seller: Api,
+    bidder: Api,
+    before: String,
+    after: String,
+}
+
+impl RulesProbe {
+    /// Starts the first auction. Call it before the upgrade.
+    pub(super) async fn open(api: &Api, seed: u64) -> Result<RulesProbe> {
+        let (seller, bidder) = (
+            api.guest("trial seller", Role::Seller).await?,
+            api.guest("trial", Role::Bidder).await?,
+        );
+        let probe = RulesProbe {
+            seller: api.with_token(&seller.token),
+            bidder: api.with_token(&bidder.token),
+            before: format!("trial-{seed}-before"),
+            after: format!("trial-{seed}-after"),
+        };
+        probe.start(&probe.before).await?;
+        Ok(probe)
+    }
+
+    async fn start(&self, id: &str) -> Result<()> {
+        let new = NewAuction {
+            id: Some(id.into()),
+            title: "Which rules?".into(),
+            currency: "KRW".into(),
+            start_price: 100,
+            increments: Some(vec![[0, 1]]),
+            duration_ms: 1_800_000,
+            guests: Some(true),
+            ..NewAuction::default()
+        };
+        self.seller.create(&new).await?;
+        self.seller.start(id).await?;
+        Ok(())
+    }
+
+    /// Bids more than a thousand times the minimum. Returns the rejection code, if any.
+    async fn oversized_bid(&self, id: &str) -> Result<Option<String>> {
+        match self.bidder.bid(id, 200_000, "jump").await {
+            Ok(verdict) => Ok((!verdict.ok).then(|| verdict.code.unwrap_or_default())),
+            Err(ApiError::Refused(problem)) => Ok(Some(problem.code)),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Checks that the old auction keeps the old rules, that a new one has the new rules, and that replicas agree.
+    pub(super) async fn finish(self, api: &Api) -> Result<()> {
+        let old = self.oversized_bid(&self.before).await?;
+        ensure!(
+            old.is_none(),
+            "an auction started under the old rules rejected an oversized bid: {old:?}"
+        );
+        self.start(&self.after).await?;
+        let new = self.oversized_bid(&self.after).await?;
+        ensure!(
+            new.as_deref() == Some("too_big"),
+            "an auction started under the new rules did not reject an oversized bid as too_big: {new:?}"
+        );
+        for id in [&self.before, &self.after] {
+            wait_for_convergence(api, id).await?;
+        }
+        tracing::info!("each auction follows its own rules version on all replicas");
+        Ok(())
+    }
+}
+
+/// Waits until all replicas export the same events, hashes included.
+async fn wait_for_convergence(api: &Api, id: &str) -> Result<()> {
+    let until = Instant::now() + CONVERGENCE_TIMEOUT;
+    loop {
+        let mut logs = Vec::new();
+        for node in 0..api.nodes().len() {
+            let text = api.pinned(node).export(id, true).await?;
+            let lines: Vec<String> = text.lines().skip(1).map(str::to_owned).collect();
+            // The last line identifies the exporting node.
+            logs.push(
+                lines
+                    .split_last()
+                    .map(|(_, events)| events.to_vec())
+                    .unwrap_or_default(),
+            );
+        }
+        if logs.iter().all(|log| !log.is_empty() && *log == logs[0]) {
+            return Ok(());
+        }
+        if Instant::now() > until {
+            bail!("replicas of {id} differ: {logs:#?}");
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// Checks that the old build can neither open an upgraded data directory nor join the cluster.
+pub(super) async fn check_downgrade_refused(cluster: &mut Cluster, api: &Api) -> Result<()> {
+    let (old, next) = (cluster::binary()?, next_binary()?);
+    let (config_path, log) = cluster.files(3)?;
+    let log_offset = std::fs::read_to_string(&log)?.len();
+    cluster.stop(3, NODE_TIMEOUT).await?;
+    cluster.use_binary(&old);
+    cluster.spawn(3)?;
+    let status = cluster
+        .ended(3, NODE_TIMEOUT)
+        .await
+        .context("the old build kept running on a newer data directory")?;
+    let output = std::fs::read_to_string(&log)?;
+    ensure!(
+        !status.success() && output[log_offset..].contains(VERSION_ERROR),
+        "the old build exited ({status}) without reporting the version mismatch"
+    );
+    cluster.use_binary(&next);
+    cluster.spawn(3)?;
+    cluster.ready(3, api, NODE_TIMEOUT).await?;
+    check_join_refused(&old, &config_path, &cluster.grpc(1)?)
+}
+
+/// Checks that a fourth node running the old build is refused.
+fn check_join_refused(old: &Path, other_config: &Path, seed_node: &str) -> Result<()> {
+    let node_dir = other_config
+        .parent()
+        .and_then(Path::parent)
+        .context("the node has no parent directory")?
+        .join("node4");
+    std::fs::create_dir_all(&node_dir)?;
+    let text = format!(
+        "[node]\nid = 4\nzone = \"d\"\nregion = \"tokyo\"\ndir = {}\n[http]\nlisten = \"127.0.0.1:0\"\n[grpc]\nlisten = \"127.0.0.1:0\"\n\
+         [cluster]\nsecret = \"{}\"\njoin = \"{seed_node}\"\n",
+        toml::Value::String(node_dir.join("data").display().to_string()),
+        "5b".repeat(32),
+    );
+    let config_path = node_dir.join("node.toml");
+    std::fs::write(&config_path, text)?;
+    let out = Command::new(old)
+        .args(["node", "--config"])
+        .arg(&config_path)
+        .args(["--die-with", &std::process::id().to_string()])
+        .stdin(Stdio::null())
+        .output()?;
+    let output = String::from_utf8_lossy(&out.stderr).into_owned() + &String::from_utf8_lossy(&out.stdout);
+    ensure!(
+        !out.status.success() && output.contains(VERSION_ERROR),
+        "joining with the old build did not fail with a version mismatch ({}): {output}",
+        out.status
+    );
+    tracing::info!("the old build refuses the data directory and cannot join the cluster");
+    Ok(())
+}
+
+/// How many bids of a history needed retries or got no verdict.
+pub(super) struct BidCounts {
+    /// Distinct bids.
+    pub(super) bids: usize,
+    /// Bids with more than one attempt.
+    pub(super) retried: usize,
+    /// Bids that never got a verdict.
+    pub(super) unanswered: usize,
+}
+
+impl fmt::Display for BidCounts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let BidCounts {
+            bids,
+            retried,
+            unanswered,
+        } = self;
+        write!(
+            f,
+            "bids: {bids}, of which {retried} were retried and {unanswered} got no verdict"
+        )
+    }
+}
+
+/// Counts bids by (auction, bidder, idempotency key), so that retries count once.
+pub(super) fn failed_bids(history: &History) -> BidCounts {
+    let mut keys = BTreeMap::new();
+    let mut bids: BTreeMap<_, (usize, bool)> = BTreeMap::new();
+    for record in &history.records {
+        match &record.record {
+            Record::Invocation(inv) if inv.f == "bid" => {
+                let key = (inv.a.clone(), inv.bidder.clone(), inv.idem.clone());
+                bids.entry(key.clone()).or_default().0 += 1;
+                keys.insert(inv.op, key);
+            }
+            Record::Completion(ret) => {
+                let no_verdict = matches!(ret.code.as_deref(), Some("timeout" | "unavailable" | "busy"));
+                if let Some(bid) = keys.get(&ret.op).and_then(|key| bids.get_mut(key)) {
+                    bid.1 |= ret.st != "unk" && !no_verdict;
+                }
+            }
+            _ => {}
+        }
+    }
+    BidCounts {
+        bids: bids.len(),
+        retried: bids.values().filter(|bid| bid.0 > 1).count(),
+        unanswered: bids.values().filter(|bid| !bid.1).count(),
+    }
+}

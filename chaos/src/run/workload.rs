@@ -1,0 +1,372 @@
+//! The workload of a run: a seller, bidders over WebSocket and HTTP, readers and chatters.
+//!
+//! Each client is sequential, and records every operation just before sending it and just after parsing the response.
+//! After an unknown outcome it continues under a new process id, and a bidder retries with the same idempotency key.
+
+mod shared_state;
+
+pub(crate) use shared_state::SharedAuctions;
+
+use super::{Plan, Recorder};
+use anyhow::Result;
+use client::{
+    Api, ApiError, BidError, Dice, Notice, Role, Session, Socket, SocketOptions,
+    wire::{Auction, NewAuction, Rush, Verdict},
+};
+use judge::history::{Completion, Invocation};
+use std::{sync::Arc, time::Duration};
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+/// Attempts per bid before the bidder gives up.
+const MAX_ATTEMPTS: u32 = 4;
+
+/// The tasks of all clients.
+pub(crate) struct Workload(JoinSet<()>);
+
+impl Workload {
+    /// Waits until every client has finished its last operation.
+    pub(crate) async fn wait(mut self) {
+        while self.0.join_next().await.is_some() {}
+    }
+}
+
+/// Creates and starts the plan's auctions.
+pub(crate) async fn create_auctions(
+    plan: &Plan,
+    api: &Api,
+    recorder: &Arc<Recorder>,
+    seed: u64,
+) -> Result<Arc<SharedAuctions>> {
+    let seller = api.guest("seller", Role::Seller).await?;
+    let api = api.with_token(&seller.token);
+    let rule = &plan.rule;
+    let p = recorder.new_process();
+    let mut created = Vec::new();
+    for n in 0..plan.people.auctions {
+        let new = NewAuction {
+            id: Some(format!("{}-{seed}-{n}", plan.name)),
+            title: format!("Lot {n}"),
+            currency: "KRW".into(),
+            start_price: rule.start_price,
+            increments: Some(vec![[0, rule.min_inc]]),
+            duration_ms: plan.people.duration_ms,
+            rush: Some(Rush {
+                cut_ppm_max: rule.cap_ppm,
+                cut_per_raise_ppm: rule.k_ppm,
+                floor_ms: rule.floor_ms,
+            }),
+            guests: Some(true),
+            ..NewAuction::default()
+        };
+        let a = new.id.clone().unwrap_or_default();
+        let pending = recorder.invoke(
+            p,
+            Invocation {
+                f: "create".into(),
+                a: a.clone(),
+                ..Invocation::default()
+            },
+        );
+        api.create(&new).await?;
+        recorder.complete(
+            pending,
+            Completion {
+                st: "ok".into(),
+                ..Completion::default()
+            },
+        );
+        let pending = recorder.invoke(
+            p,
+            Invocation {
+                f: "open".into(),
+                a,
+                ..Invocation::default()
+            },
+        );
+        let auction = api.start(&new.id.unwrap_or_default()).await?;
+        recorder.complete(
+            pending,
+            Completion {
+                st: "ok".into(),
+                ..Completion::default()
+            },
+        );
+        created.push(auction);
+    }
+    Ok(Arc::new(SharedAuctions::new(created, rule.min_inc)))
+}
+
+/// Starts all clients.
+pub(crate) async fn start(
+    plan: &Plan,
+    auctions: &Arc<SharedAuctions>,
+    api: &Api,
+    recorder: &Arc<Recorder>,
+    seed: u64,
+    stop: &CancellationToken,
+) -> Result<Workload> {
+    let mut tasks = JoinSet::new();
+    let people = &plan.people;
+    for n in 0..people.bidders + people.readers + people.chatters {
+        let session = api.guest(&format!("p{n}"), Role::Bidder).await?;
+        let client = Client {
+            p: recorder.new_process(),
+            n: n as usize,
+            api: api.with_token(&session.token),
+            rng: Dice::new(seed).fork(n),
+            session,
+            auctions: auctions.clone(),
+            recorder: recorder.clone(),
+            plan: plan.clone(),
+            stop: stop.clone(),
+        };
+        if n >= people.bidders + people.readers {
+            tasks.spawn(client.chat());
+        } else if n >= people.bidders {
+            tasks.spawn(client.read());
+        } else {
+            tasks.spawn(client.bid(n % 3 != 2));
+        }
+    }
+    Ok(Workload(tasks))
+}
+
+struct Client {
+    p: u64,
+    n: usize,
+    api: Api,
+    rng: Dice,
+    session: Session,
+    auctions: Arc<SharedAuctions>,
+    recorder: Arc<Recorder>,
+    plan: Plan,
+    stop: CancellationToken,
+}
+
+impl Client {
+    /// Waits for a random think time. Returns false once the workload is stopped.
+    async fn think(&mut self) -> bool {
+        let [min, max] = self.plan.people.think_ms;
+        let think_time = Duration::from_millis(self.rng.between(min, max));
+        tokio::select! {
+            () = self.stop.cancelled() => false,
+            () = tokio::time::sleep(think_time) => true,
+        }
+    }
+
+    fn socket(&mut self) -> (Socket, client::Notices) {
+        Socket::open(SocketOptions {
+            nodes: self.api.nodes().to_vec(),
+            first: self.n,
+            token: Some(self.session.token.clone()),
+            // Short enough that some outcomes are unknown, which exercises retries.
+            bid_patience: Duration::from_secs(4),
+            seed: self.rng.roll(),
+            ..SocketOptions::default()
+        })
+    }
+
+    async fn bid(mut self, socket: bool) {
+        let socket = socket.then(|| self.socket().0);
+        while self.think().await {
+            let Some(a) = self.auctions.pick(&mut self.rng, self.plan.people.hot_percent) else {
+                continue;
+            };
+            let least = self.auctions.min_bid(&a);
+            // Some bids are too low and some raise by several increments, to exercise rejections and the rush rule.
+            let raise = self.rng.below(4) * self.plan.rule.min_inc;
+            let amt = if self.rng.chance(8) {
+                least.saturating_sub(self.plan.rule.min_inc)
+            } else {
+                least + raise
+            };
+            let idem = self.rng.id("i-");
+            for _ in 0..MAX_ATTEMPTS {
+                if self.attempt(&a, amt, &idem, socket.as_ref()).await {
+                    break;
+                }
+                // The operation may still take effect, so its process id must not be reused.
+                self.p = self.recorder.new_process();
+                self.n += 1;
+            }
+        }
+    }
+
+    /// Makes one attempt at a bid. Returns whether its outcome is known.
+    async fn attempt(&mut self, a: &str, amt: u64, idem: &str, socket: Option<&Socket>) -> bool {
+        let at = self.n % self.api.nodes().len();
+        let node = if socket.is_some() { None } else { Some(at as u64 + 1) };
+        let inv = Invocation {
+            f: "bid".into(),
+            a: a.into(),
+            idem: Some(idem.into()),
+            bidder: Some(self.session.user.id.clone()),
+            amt: Some(amt),
+            node,
+            ..Invocation::default()
+        };
+        let pending = self.recorder.invoke(self.p, inv);
+        let outcome = match socket {
+            Some(socket) => match socket.bid(a, amt, idem).await {
+                Ok(verdict) => Some(verdict_completion(&verdict)),
+                Err(BidError::Refused(problem)) => Some(rejection(problem.code)),
+                Err(BidError::Unknown | BidError::Closed | BidError::Full) => None,
+            },
+            None => match self.api.pinned(at).bid(a, amt, idem).await {
+                Ok(verdict) => Some(verdict_completion(&verdict)),
+                Err(ApiError::Refused(problem)) => Some(rejection(problem.code)),
+                Err(_) => None,
+            },
+        };
+        match outcome {
+            Some(ret) => {
+                self.auctions.observe_response(a, &ret);
+                self.recorder.complete(pending, Completion { node, ..ret });
+                true
+            }
+            None => {
+                self.recorder.complete(
+                    pending,
+                    Completion {
+                        st: "unk".into(),
+                        node,
+                        ..Completion::default()
+                    },
+                );
+                false
+            }
+        }
+    }
+
+    async fn read(mut self) {
+        while self.think().await {
+            let Some(a) = self.auctions.pick(&mut self.rng, 40) else {
+                continue;
+            };
+            let at = self.rng.below(self.api.nodes().len() as u64) as usize;
+            let node = Some(at as u64 + 1);
+            let inv = Invocation {
+                f: "read".into(),
+                a: a.clone(),
+                arg: Some("linear".into()),
+                node,
+                ..Invocation::default()
+            };
+            let pending = self.recorder.invoke(self.p, inv);
+            match self.api.pinned(at).auction(&a).await {
+                Ok(auction) => {
+                    self.auctions.observe_snapshot(&auction);
+                    self.recorder.complete(
+                        pending,
+                        Completion {
+                            node,
+                            ..read_completion(&auction)
+                        },
+                    );
+                }
+                Err(_) => {
+                    self.recorder.complete(
+                        pending,
+                        Completion {
+                            st: "unk".into(),
+                            node,
+                            ..Completion::default()
+                        },
+                    );
+                    self.p = self.recorder.new_process();
+                }
+            }
+        }
+    }
+
+    /// Sends chat messages to the hot auction, each after the previous one was echoed.
+    async fn chat(mut self) {
+        let (socket, mut notices) = self.socket();
+        let a = self.auctions.hot();
+        socket.join(&a).await;
+        while self.think().await {
+            let idem = self.rng.id("c-");
+            let bidder = Some(self.session.user.id.clone());
+            let inv = Invocation {
+                f: "chat".into(),
+                a: a.clone(),
+                idem: Some(idem.clone()),
+                bidder,
+                ..Invocation::default()
+            };
+            let pending = self.recorder.invoke(self.p, inv);
+            socket.chat(&a, &idem, &format!("line {idem}")).await;
+            let echoed = tokio::time::timeout(Duration::from_secs(4), async {
+                while let Some(notice) = notices.recv().await {
+                    match notice {
+                        Notice::Chat { line, .. } if line.id == idem => return true,
+                        Notice::Problem { id: Some(id), .. } if id == idem => return false,
+                        _ => {}
+                    }
+                }
+                false
+            });
+            let ret = match echoed.await {
+                Ok(true) => Completion {
+                    st: "ok".into(),
+                    ..Completion::default()
+                },
+                Ok(false) => Completion {
+                    st: "fail".into(),
+                    code: Some("rate".into()),
+                    ..Completion::default()
+                },
+                Err(_) => Completion {
+                    st: "unk".into(),
+                    ..Completion::default()
+                },
+            };
+            if ret.st == "unk" {
+                self.p = self.recorder.new_process();
+            }
+            self.recorder.complete(pending, ret);
+            // Pause for a realistic typing time.
+            tokio::time::sleep(Duration::from_millis(self.rng.between(400, 900))).await;
+        }
+    }
+}
+
+fn verdict_completion(verdict: &Verdict) -> Completion {
+    let st = if verdict.ok { "ok" } else { "fail" };
+    Completion {
+        st: st.into(),
+        seq: Some(verdict.seq).filter(|seq| *seq > 0),
+        hi: Some(verdict.price),
+        ldr: verdict.leader.clone(),
+        ph: Some(verdict.phase.clone()),
+        ct: Some(verdict.ct),
+        dl: verdict.ends_at,
+        h: Some(verdict.h.clone()).filter(|h| !h.is_empty()),
+        dup: verdict.dup,
+        code: verdict.code.clone(),
+        ..Completion::default()
+    }
+}
+
+fn rejection(code: String) -> Completion {
+    Completion {
+        st: "fail".into(),
+        code: Some(code),
+        ..Completion::default()
+    }
+}
+
+fn read_completion(auction: &Auction) -> Completion {
+    Completion {
+        st: "ok".into(),
+        seq: Some(auction.seq).filter(|seq| *seq > 0),
+        hi: Some(auction.price),
+        ldr: auction.leader.clone(),
+        ph: Some(auction.phase.clone()),
+        ct: Some(auction.ct),
+        dl: auction.ends_at,
+        h: Some(auction.h.clone()),
+        ..Completion::default()
+    }
+}
