@@ -1,25 +1,33 @@
 //! The edge as a whole: made of options and ports, gives an `axum::Router`, drains when told.
 
 use crate::{
-    auth::{Tokens, User, wall_ms},
-    commons::Commons,
-    gate::{Gates, Place},
-    http,
-    limits::{Buckets, Left, Limits},
+    accounts::{
+        auction_index::Said,
+        name_cache::{Names, is_member},
+    },
+    api,
+    auctions::queries::PAGES,
+    auth::{Tokens, User, login, signer::Seals, wall_ms},
+    history::records,
+    http::problem::{EdgeCode, Problem},
     metrics,
-    names::{Names, is_member},
     options::{Options, Secret},
-    past,
-    payments::Payments,
+    orders::payments::Payments,
     ports::{Admin, ChatLine, Chats, ClusterMapSource, Freshness, PortError, Recordings, Shards, Streams},
-    problem::{EdgeCode, Problem},
     push::Post,
+    recordings::cache::Recorded,
+    redis_state::Commons,
     room::{RoomStats, Rooms},
-    route::{GiveUp, Routes},
-    serve,
-    shared::Shared,
-    signin::{self, seal::Seals},
-    ties::Said,
+    routing::{
+        GiveUp, Routes,
+        admission::{Gates, Place},
+    },
+    search::{active_cache::Passing, handlers::Searches},
+    server,
+    util::{
+        rate_limit::{Buckets, Left, Limits},
+        single_flight::Shared,
+    },
 };
 use auction::{Action, AuctionId, AuctionView, Command, Id, Money, Reason, Rights, Stamp, Verdict, people, terms};
 use parking_lot::Mutex;
@@ -127,7 +135,7 @@ pub(crate) struct State {
     /// Which auctions people's accounts were told of.
     pub(crate) said: Said,
     /// Who vouches for people.
-    pub(crate) providers: Vec<signin::Known>,
+    pub(crate) providers: Vec<login::Known>,
     pub(crate) draining: watch::Sender<bool>,
     pub(crate) sockets: AtomicUsize,
     /// How many of them each address has that has limits at all.
@@ -139,9 +147,9 @@ pub(crate) struct State {
     /// Pages that are gathered at once.
     pub(crate) gatherings: tokio::sync::Semaphore,
     /// What was looked for.
-    pub(crate) searches: http::Searches,
+    pub(crate) searches: Searches,
     /// What is live and to come, as searches want it.
-    pub(crate) passing: http::Passing,
+    pub(crate) passing: Passing,
     /// Searches that find little and look long: one at a time.
     pub(crate) scans: tokio::sync::Semaphore,
     /// What is shown of auctions that are over and lie at other nodes only.
@@ -153,7 +161,7 @@ pub(crate) struct State {
     /// Images that are taken in: one at a time.
     pub(crate) images: tokio::sync::Semaphore,
     /// What was recorded of auctions, for whoever asks within a moment.
-    pub(crate) recorded: http::Recorded,
+    pub(crate) recorded: Recorded,
     /// Whom this edge needs now and then, and who gave no answer when it was asked last.
     pub(crate) missed: Mutex<Vec<String>>,
     /// What leaves for each shard.
@@ -430,7 +438,7 @@ impl State {
     pub(crate) fn deed(&self, who: &User, what: &str, why: Option<&str>) {
         self.ports
             .journal
-            .note(past::deed(wall_ms(), who.id.as_str(), what, why));
+            .note(records::deed(wall_ms(), who.id.as_str(), what, why));
     }
 
     /// A chat line, said at the leader.
@@ -499,7 +507,7 @@ impl Edge {
             post: Post::new(&options),
             names: Names::default(),
             said: Said::default(),
-            providers: signin::providers(&options.providers),
+            providers: login::providers(&options.providers),
             limits: Limits::new(&options, ports.commons.is_there()),
             commons: ports.commons.clone(),
             routes,
@@ -509,14 +517,14 @@ impl Edge {
             address_sockets: Mutex::default(),
             listed: tokio::sync::Mutex::new(None),
             over: Shared::default(),
-            gatherings: tokio::sync::Semaphore::new(http::PAGES),
-            searches: http::Searches::default(),
-            passing: http::Passing::default(),
+            gatherings: tokio::sync::Semaphore::new(PAGES),
+            searches: Searches::default(),
+            passing: Passing::default(),
             scans: tokio::sync::Semaphore::new(1),
             bodies: Mutex::default(),
             uncleared: AtomicUsize::new(0),
             images: tokio::sync::Semaphore::new(1),
-            recorded: http::Recorded::default(),
+            recorded: Recorded::default(),
             missed: Mutex::default(),
             gates: Gates::default(),
             started: Instant::now(),
@@ -530,12 +538,12 @@ impl Edge {
     ///
     /// Serve it with `into_make_service_with_connect_info::<SocketAddr>()`, or use `serve`: limits need the address.
     pub fn app(&self, extra: axum::Router) -> axum::Router {
-        http::app(self.state.clone(), extra)
+        api::app(self.state.clone(), extra)
     }
 
     /// Serves `app(extra)` on a listener until `shutdown`, then lets requests under way finish.
     pub async fn serve(&self, listener: tokio::net::TcpListener, extra: axum::Router) -> std::io::Result<()> {
-        serve::serve(&self.state, listener, self.app(extra)).await
+        server::serve(&self.state, listener, self.app(extra)).await
     }
 
     /// Who signs and verifies tokens here (operators' tokens are minted with it).
@@ -567,7 +575,9 @@ impl Edge {
         let apart = is_apart && self.state.routes.map().nodes.len() > 1;
         let apart = apart.then(|| APART.to_owned());
         let ails = ports.commons.ails().into_iter().chain(archive).chain(apart);
-        ails.chain(missed).chain(crate::clearing::ails(&self.state)).collect()
+        ails.chain(missed)
+            .chain(crate::orders::settlement::ails(&self.state))
+            .collect()
     }
 
     /// The rooms that are open here.

@@ -3,7 +3,7 @@
 //! Each queue named here is bounded; the doc of a field says what happens when it is full. `node` fills this from its
 //! configuration and nothing else reads the environment.
 
-use crate::{ice_servers::IceServers, proxies::Proxies, signin::ProviderOptions};
+use crate::{auth::login::ProviderOptions, http::trusted_proxies::Proxies, video::ice_servers::IceServers};
 use auction::Id;
 use ring::rand::{SecureRandom, SystemRandom};
 use std::fmt;

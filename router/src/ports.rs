@@ -2,8 +2,8 @@
 //! over gRPC. Nothing here retries: `route` does, because it knows which answers are final.
 
 use crate::{
-    crowd::{Crowd, Others},
-    recording::Recording,
+    recordings::Recording,
+    room::presence::{Crowd, Others},
 };
 use archive::{Entry, Note, Place};
 use async_trait::async_trait;

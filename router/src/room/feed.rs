@@ -7,14 +7,14 @@
 
 use super::{
     Door, Room,
-    journal::{Newest, Pushed},
+    event_buffer::{Newest, Pushed},
     names,
 };
 use crate::{
+    dto::{AuctionBody, ChatBody, EventBody, HouseBody, Say},
     metrics,
     ports::{ChatAct, ChatLine, Freshness, PortError},
-    route::GiveUp,
-    wire::{AuctionBody, ChatBody, EventBody, HouseBody, Say},
+    routing::GiveUp,
 };
 use auction::{AuctionView, Event, EventKind, FeedItem, Id, Phase, Position, Reason};
 use futures_util::StreamExt;

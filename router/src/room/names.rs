@@ -3,7 +3,7 @@
 //! Deliberately absent: guests, whose ids tell their names.
 
 use super::Room;
-use crate::{names::is_member, wire::Say};
+use crate::{accounts::name_cache::is_member, dto::Say};
 use auction::{Event, Id};
 use std::{
     collections::{BTreeMap, VecDeque},

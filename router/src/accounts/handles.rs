@@ -1,0 +1,154 @@
+//! Handles: a short name that is nobody else's, and a page under it.
+//!
+//! ```text
+//!   h-ann   leads: m-28b0…     in the shard of the handle: who has it
+//!   m-28b0… handle: h-ann      in the account's shard: and says so
+//! ```
+//!
+//! The two lie in two shards, as identities do (`auction::people::link`), and a handle is somebody's only where both agree. So half a claim
+//! keeps nobody out for longer than `HALF_MS`.
+
+use super::{identities, profile};
+use crate::{
+    auth::wall_ms,
+    edge::State,
+    http::{
+        Json, Peer, Signed,
+        problem::{EdgeCode, Problem},
+    },
+};
+use auction::{
+    Id, Reason,
+    people::{Link, Person, Wish},
+};
+use axum::extract::{Path, State as FromState};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// For so long a claim may be under way whose account doesn't know of it yet, ms.
+const HALF_MS: u64 = 60_000;
+/// Nobody's: they would speak for the house.
+const RESERVED: [&str; 8] = [
+    "admin",
+    "help",
+    "moderator",
+    "operator",
+    "rushroom",
+    "security",
+    "support",
+    "system",
+];
+
+/// Another handle.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = HandleChange)]
+pub(crate) struct Wished {
+    /// `null`: none any more.
+    #[schema(pattern = "^[a-z][a-z0-9_]{2,19}$")]
+    handle: Option<String>,
+}
+
+/// Who has a handle.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Handle)]
+pub(crate) struct HandleBody {
+    handle: String,
+    /// Their account.
+    id: String,
+    name: String,
+}
+
+/// Where a handle is kept. None: it isn't one.
+fn place(handle: &str) -> Option<Id> {
+    let fits = (3..=20).contains(&handle.len()) && handle.starts_with(|first: char| first.is_ascii_lowercase());
+    let is_plain = |letter: u8| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == b'_';
+    (fits && handle.bytes().all(is_plain)).then(|| Id::parse(&format!("h-{handle}")))?
+}
+
+/// The handle that is kept at a place.
+pub(crate) fn shown(place: &Id) -> String {
+    place.as_str().trim_start_matches("h-").to_owned()
+}
+
+/// Takes a handle that nobody has, and lets go of the one before. 409 `handle_taken`: somebody has it.
+#[utoipa::path(put, path = "/api/v1/me/handle", operation_id = "take_handle", request_body = Wished,
+    responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn take(
+    FromState(state): FromState<Arc<State>>,
+    Signed(user): Signed,
+    Json(wish): Json<Wished>,
+) -> Result<axum::Json<profile::AccountBody>, Problem> {
+    let wrong = || Problem::reason(Reason::Invalid).because("handle: 3 to 20 of a-z, 0-9 and _, a letter first");
+    let wished = match &wish.handle {
+        Some(handle) if RESERVED.contains(&handle.as_str()) => return Err(Problem::edge(EdgeCode::HandleTaken)),
+        Some(handle) => Some(place(handle).ok_or_else(wrong)?),
+        None => None,
+    };
+    let before = profile::ask(&state, &user, Wish::Look).await?;
+    if before.handle == wished {
+        return Ok(axum::Json(profile::AccountBody::from(&*before)));
+    }
+    if let Some(place) = &wished {
+        claim(&state, place, &user.id).await?;
+    }
+    let account = profile::ask(&state, &user, Wish::Link(Link::Handle { handle: wished })).await?;
+    identities::release(&state, &user.id, &before.handle).await;
+    Ok(axum::Json(profile::AccountBody::from(&*account)))
+}
+
+/// Has a handle lead to `who`, unless it is somebody else's.
+async fn claim(state: &Arc<State>, place: &Id, who: &Id) -> Result<(), Problem> {
+    if leads(state, place, who, None).await? {
+        return Ok(());
+    }
+    let held = state.person(place, Wish::Look).await?;
+    let is_free = holder(state, place, &held).await?.is_none() && wall_ms() >= held.since_ms + HALF_MS;
+    // Only from whom it was found with: another may be claiming it, too.
+    if is_free && leads(state, place, who, held.leads.clone()).await? {
+        return Ok(());
+    }
+    Err(Problem::edge(EdgeCode::HandleTaken))
+}
+
+/// Whether a handle leads to `who` from now on, be it from somebody else.
+async fn leads(state: &State, place: &Id, who: &Id, from: Option<Id>) -> Result<bool, Problem> {
+    let to = Some(who.clone());
+    match state.person(place, Wish::Link(Link::Lead { to, from })).await {
+        Ok(_) => Ok(true),
+        Err(problem) if problem.code == "identity_taken" => Ok(false),
+        Err(problem) => Err(problem),
+    }
+}
+
+/// Whose account says of itself that it has the handle that leads there.
+async fn holder(state: &Arc<State>, place: &Id, held: &Person) -> Result<Option<Arc<Person>>, Problem> {
+    let Some(leads) = &held.leads else { return Ok(None) };
+    match state.person(leads, Wish::Look).await {
+        Ok(person) => Ok(Some(person).filter(|person| person.handle.as_ref() == Some(place))),
+        Err(problem) if problem.code == "no_account" => Ok(None),
+        Err(problem) => Err(problem),
+    }
+}
+
+/// Who has a handle.
+#[utoipa::path(get, path = "/api/v1/handles/{id}", operation_id = "handle", params(("id" = String, Path)),
+    responses((status = 200, body = HandleBody), (status = 404, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn find(
+    FromState(state): FromState<Arc<State>>,
+    Peer(peer): Peer,
+    Path(handle): Path<String>,
+) -> Result<axum::Json<HandleBody>, Problem> {
+    state.limit_names(peer)?;
+    let nobody = || Problem::edge(EdgeCode::NoAccount);
+    let place = place(&handle).ok_or_else(nobody)?;
+    let held = state.person(&place, Wish::Look).await?;
+    let person = holder(&state, &place, &held).await?.ok_or_else(nobody)?;
+    Ok(axum::Json(HandleBody {
+        handle,
+        id: (&person.id).into(),
+        name: person.name.clone(),
+    }))
+}

@@ -1,0 +1,146 @@
+//! Other ways to sign in to one's account: asked for, proven at a provider (`signin`), handed in, and taken away again.
+
+use super::profile;
+use crate::{
+    auth::{login::link, wall_ms},
+    edge::State,
+    http::{
+        Json, Signed,
+        problem::{EdgeCode, Problem},
+    },
+};
+use auction::{
+    Id,
+    people::{Link, Person, USUAL, Wish},
+};
+use axum::extract::{Path, State as FromState};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// One of them.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Identity)]
+pub(crate) struct IdentityBody {
+    id: String,
+    /// Who vouches.
+    issuer: String,
+    /// Their name there.
+    subject: String,
+    since_ms: u64,
+}
+
+impl IdentityBody {
+    pub(crate) fn all(person: &Person) -> Vec<IdentityBody> {
+        let one = |(id, linked): (&Id, &auction::people::Linked)| IdentityBody {
+            id: id.into(),
+            issuer: linked.issuer.clone(),
+            subject: linked.subject.clone(),
+            since_ms: linked.since_ms,
+        };
+        // Of those without an issuer nothing is known any more but that they lead here.
+        let known = person.linked.iter().filter(|(_, linked)| !linked.issuer.is_empty());
+        known.map(one).collect()
+    }
+}
+
+/// Leave to have another identity proven.
+#[derive(Serialize, ToSchema)]
+#[schema(as = LinkTicket)]
+pub(crate) struct Ticket {
+    /// For `/auth/{provider}?link=`, within ten minutes.
+    ticket: String,
+}
+
+/// Begins to add a way to sign in: `/auth/{provider}?link={ticket}` sends the browser to a provider and back, with `#linked=PROOF`.
+#[utoipa::path(post, path = "/api/v1/me/identities/ticket",
+    responses((status = 200, body = Ticket), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem)))]
+pub(crate) async fn ask(
+    FromState(state): FromState<Arc<State>>,
+    Signed(user): Signed,
+) -> Result<axum::Json<Ticket>, Problem> {
+    let account = profile::ask(&state, &user, Wish::Look).await?;
+    let ticket = link::ticket(&state.seals, &account.id, wall_ms());
+    Ok(axum::Json(Ticket { ticket }))
+}
+
+/// What a browser came back with.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = LinkProof)]
+pub(crate) struct Proof {
+    /// As it stood in the address behind `#linked=`.
+    proof: String,
+}
+
+/// Adds a way to sign in. `identity_taken`: it has an account of its own that was used.
+#[utoipa::path(post, path = "/api/v1/me/identities", request_body = Proof,
+    responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn add(
+    FromState(state): FromState<Arc<State>>,
+    Signed(user): Signed,
+    Json(body): Json<Proof>,
+) -> Result<axum::Json<profile::AccountBody>, Problem> {
+    let account = profile::ask(&state, &user, Wish::Look).await?;
+    let stale = || Problem::reason(auction::Reason::Invalid).because("proof: not this account's, or too old");
+    let proven = link::proven(&state.seals, &body.proof, &user.id, wall_ms()).ok_or_else(stale)?;
+    let identity = proven.id().ok_or_else(stale)?;
+    if identity == user.id {
+        return Ok(axum::Json(profile::AccountBody::from(&*account)));
+    }
+    // Its refusal leaves nothing to undo. What it leads to alone lets nobody in (`auction::people::link`).
+    let to = Some(user.id.clone());
+    state
+        .person(&identity, Wish::Link(Link::Lead { to, from: None }))
+        .await?;
+    let add = Link::Add {
+        identity,
+        issuer: proven.issuer,
+        subject: proven.subject,
+    };
+    let account = profile::ask(&state, &user, Wish::Link(add)).await?;
+    tracing::info!(person = %user.id, "another way to sign in");
+    Ok(axum::Json(profile::AccountBody::from(&*account)))
+}
+
+/// Takes away a way to sign in, but for the one that the account began with. Sessions stay. `blocked`: operators have
+/// shut the account out, or taken bidding or selling away from it; then it keeps all of them.
+#[utoipa::path(delete, path = "/api/v1/me/identities/{id}", params(("id" = String, Path)),
+    responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem)))]
+pub(crate) async fn remove(
+    FromState(state): FromState<Arc<State>>,
+    Signed(user): Signed,
+    Path(id): Path<String>,
+) -> Result<axum::Json<profile::AccountBody>, Problem> {
+    let before = profile::ask(&state, &user, Wish::Look).await?;
+    // It would be a way back in, or back to what was taken away.
+    if before.blocked.is_some() || !before.rights.has(USUAL) {
+        return Err(Problem::edge(EdgeCode::Blocked));
+    }
+    let known = Id::parse(&id).filter(|id| before.linked.contains_key(id));
+    let identity = known.ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
+    let account = profile::ask(
+        &state,
+        &user,
+        Wish::Link(Link::Drop {
+            identity: identity.clone(),
+        }),
+    )
+    .await?;
+    release(&state, &user.id, [&identity]).await;
+    Ok(axum::Json(profile::AccountBody::from(&*account)))
+}
+
+/// Tells identities that they lead to an account no more. Where that fails, their next sign-in finds out.
+pub(crate) async fn release(state: &State, from: &Id, identities: impl IntoIterator<Item = &Id>) {
+    for identity in identities {
+        let from = Some(from.clone());
+        let told = state.person(identity, Wish::Link(Link::Lead { to: None, from }));
+        if let Err(problem) = told.await {
+            tracing::warn!(%identity, code = problem.code, "it will be its own with its next sign-in");
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! One's own lists: what somebody watches, bids on, sells and has bought.
+//!
+//! The account remembers which auctions (`ties`), their shards say how they stand. Guests have no account, and no lists.
+
+use super::profile;
+use crate::{
+    auctions::queries::{body, query, seen},
+    dto::AuctionBody,
+    edge::State,
+    http::{AuctionPath, Json, Signed, problem::Problem},
+    orders,
+    ports::Freshness,
+    routing::GiveUp,
+    search,
+};
+use auction::{
+    Id, Outcome, Phase,
+    people::{Lot, Ties, Wish},
+};
+use axum::{
+    extract::{Query, State as FromState, rejection::QueryRejection},
+    http::StatusCode,
+};
+use futures_util::{StreamExt, stream};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::{IntoParams, ToSchema};
+
+/// Most auctions on one page.
+const PAGE_MAX: usize = 50;
+/// Auctions that are read at a time.
+const READS: usize = 8;
+
+/// Which of them.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct MineQuery {
+    /// `watching`, `bids`, `sales` or `bought`; without it all.
+    #[param(pattern = "^(watching|bids|sales|bought)$")]
+    what: Option<String>,
+    /// At most 50.
+    limit: Option<u32>,
+    /// `next` of the page before.
+    cursor: Option<String>,
+}
+
+/// One auction, and what it has to do with the caller.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Mine)]
+pub(crate) struct MineRow {
+    auction: AuctionBody,
+    watching: bool,
+    bid: bool,
+    sells: bool,
+    /// Of a sale that concerns the caller.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    order: Option<orders::handlers::OrderBody>,
+}
+
+/// A page of them, the newest first.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct MinePage {
+    items: Vec<MineRow>,
+    /// Ask again with it as `cursor`; `null`: that was all.
+    next: Option<String>,
+    /// Auctions that could not be read right now.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing: Vec<String>,
+}
+
+/// The auctions that have to do with the caller.
+#[utoipa::path(get, path = "/api/v1/me/auctions", params(MineQuery),
+    responses((status = 200, body = MinePage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn list(
+    FromState(state): FromState<Arc<State>>,
+    Signed(user): Signed,
+    wish: Result<Query<MineQuery>, QueryRejection>,
+) -> Result<axum::Json<MinePage>, Problem> {
+    let wrong = |what: &str| Problem::reason(auction::Reason::Invalid).because(what);
+    let wish = query(wish)?;
+    let bought = wish.what.as_deref() == Some("bought");
+    let ties = match wish.what.as_deref() {
+        None => Ties(u8::MAX),
+        Some("watching") => Ties::WATCHES,
+        Some("bids" | "bought") => Ties::BIDS,
+        Some("sales") => Ties::SELLS,
+        Some(_) => return Err(wrong("what: watching, bids, sales or bought")),
+    };
+    let person = profile::ask(&state, &user, Wish::Look).await?;
+    let mut lots: Vec<(&Id, &Lot)> = person.lots.iter().filter(|(_, lot)| lot.ties.any(ties)).collect();
+    lots.sort_by(|a, b| (b.1.since_ms, b.0).cmp(&(a.1.since_ms, a.0)));
+    // The auction that was there may have left the list since.
+    let from = search::handlers::after(wish.cursor.as_deref())?.map_or(0, |(at_ms, after)| {
+        lots.partition_point(|(id, lot)| (lot.since_ms, id.as_str()) >= (at_ms, after.as_str()))
+    });
+    let limit = wish.limit.map_or(PAGE_MAX, |asked| asked as usize).clamp(1, PAGE_MAX);
+    // What was bought is known only once it is read: then as many are looked at as it takes.
+    let looked = if bought { lots.len() } else { limit };
+    let reads = lots[from..].iter().take(looked).map(|(id, lot)| {
+        let (state, user, id, ties) = (state.clone(), user.clone(), (*id).clone(), lot.ties);
+        async move {
+            let view = match state.routes.read(&id, Freshness::AtLeast(0)).await {
+                Ok(view) => view,
+                // A draft that was deleted: the account hears of it soon.
+                Err(GiveUp::NotFound) => return Err(None),
+                Err(_) => return Err(Some(String::from(&id))),
+            };
+            let sold = view.phase == Phase::Closed(Outcome::Sold);
+            let order = if sold {
+                orders::handlers::look(&state, &id, &user).await.ok()
+            } else {
+                None
+            };
+            Ok(MineRow {
+                auction: body(&state, &view),
+                watching: ties.any(Ties::WATCHES),
+                bid: ties.any(Ties::BIDS),
+                sells: ties.any(Ties::SELLS),
+                order: order.map(|order| orders::handlers::OrderBody::of(&id, &order, &user)),
+            })
+        }
+    });
+    let reads: Vec<_> = reads.collect();
+    let mut rows = stream::iter(reads).buffered(READS);
+    let (mut items, mut missing, mut upto) = (Vec::new(), Vec::new(), from);
+    while items.len() + missing.len() < limit
+        && let Some(row) = rows.next().await
+    {
+        upto += 1;
+        match row {
+            Ok(row) if bought && row.order.as_ref().is_none_or(|order| !order.is_to(&user.id)) => {}
+            Ok(row) => items.push(row),
+            Err(id) => missing.extend(id),
+        }
+    }
+    let last = lots[..upto].last().filter(|_| upto < lots.len());
+    let next = last.map(|(id, lot)| search::handlers::cursor(lot.since_ms, id.as_str()));
+    Ok(axum::Json(MinePage { items, next, missing }))
+}
+
+/// Whether to hear of it.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Watch {
+    watching: bool,
+}
+
+/// Puts an auction on the caller's watch list, or takes it off.
+#[utoipa::path(put, path = "/api/v1/me/auctions/{id}", params(("id" = String, Path)), request_body = Watch,
+    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
+pub(crate) async fn watch(
+    FromState(state): FromState<Arc<State>>,
+    AuctionPath(auction): AuctionPath,
+    Signed(user): Signed,
+    Json(watch): Json<Watch>,
+) -> Result<StatusCode, Problem> {
+    // What isn't there can't be watched; what is on the list may have gone.
+    if watch.watching {
+        seen(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
+    }
+    let (add, drop) = if watch.watching {
+        (Ties::WATCHES, Ties::default())
+    } else {
+        (Ties::default(), Ties::WATCHES)
+    };
+    profile::ask(&state, &user, Wish::Note { auction, add, drop }).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,398 @@
+//! HTTP: every row of `docs/openapi.json`.
+//!
+//! Handlers live by subject (`auctions`, `read`, `people`, `media`, `cluster`, `admin`); this file is the table of routes and what
+//! holds for all of them: a deadline, bounded bodies, problems instead of bare statuses, security headers. Answers may be
+//! read by any page (`Access-Control-Allow-Origin: *`): authority comes only from a bearer token that a page must hold,
+//! never from a cookie, and a page of one node goes on at another when its own is gone.
+
+mod asyncapi;
+mod openapi;
+mod problem_catalog;
+
+use crate::{
+    accounts::{export, guest, handles, identities, my_auctions, profile},
+    admin::{self, backup, cluster},
+    auctions::{bidders, commands, queries},
+    auth::login,
+    chat::moderation,
+    edge::{RATE, State},
+    history,
+    http::{
+        Peer,
+        problem::{EdgeCode, Problem},
+        static_files,
+    },
+    item_media::{self, jobs, tus},
+    orders::{self, receipt},
+    push, recordings, search,
+    util::rate_limit::Left,
+    video::{stream_key, whip_whep},
+    ws,
+};
+pub use asyncapi::asyncapi;
+use axum::{
+    Router,
+    extract::{Request, State as FromState, ws::WebSocketUpgrade, ws::rejection::WebSocketUpgradeRejection},
+    handler::Handler,
+    http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header},
+    middleware::{self, Next},
+    response::{IntoResponse, Response},
+    routing::{delete, get, post, put},
+};
+pub use openapi::openapi;
+use std::{cell::Cell, sync::Arc, time::Duration};
+use tower_http::compression::CompressionLayer;
+
+/// The whole edge as one router.
+pub(crate) fn app(state: Arc<State>, extra: Router) -> Router {
+    Router::new()
+        .route("/api/v1/openapi.json", get(openapi::serve))
+        .route("/api/v1/asyncapi.json", get(asyncapi::serve))
+        .route("/api/v1/problems", get(problem_catalog::list))
+        .route("/api/v1/auth/guest", post(guest::guest))
+        .route("/api/v1/auth/providers", get(login::handlers::ways))
+        .route("/.well-known/jwks.json", get(login::handlers::jwks))
+        .route("/api/v1/cluster", get(cluster::status))
+        .route("/api/v1/admin/nodes/{id}/stop", post(cluster::stop))
+        .route("/api/v1/admin/overview", get(admin::handlers::overview))
+        .route("/api/v1/admin/events", get(admin::handlers::events))
+        .route("/api/v1/admin/shards/{id}", get(admin::handlers::explain))
+        .route("/api/v1/admin/shards/{id}/leader", post(admin::handlers::transfer))
+        .route("/api/v1/admin/changes", post(admin::handlers::change))
+        .route("/api/v1/admin/versions", get(admin::handlers::versions))
+        .route("/media/{session}", delete(whip_whep::end).patch(whip_whep::patch))
+        .route("/media/{session}/layer", put(whip_whep::choose))
+        .merge(of_auctions(&state))
+        .method_not_allowed_fallback(async || Problem::edge(EdgeCode::Method))
+        .with_state(state.clone())
+        .merge(extra)
+        .fallback(fallback.layer(CompressionLayer::new()))
+        .layer(middleware::from_fn_with_state(state.clone(), within_time))
+        .layer(middleware::from_fn(rates))
+        .merge(of_copies(&state))
+        .merge(of_uploads(&state))
+        .layer(middleware::from_fn_with_state(state, headers))
+}
+
+/// What takes as long as a shard's history is.
+fn of_copies(state: &Arc<State>) -> Router {
+    Router::new()
+        .route("/api/v1/admin/shards/{id}/image", get(backup::image))
+        .route("/api/v1/admin/shards/{id}/restore", post(backup::restore))
+        .route("/api/v1/admin/shards/{id}/unsafe-recover", post(backup::recover))
+        .method_not_allowed_fallback(async || Problem::edge(EdgeCode::Method))
+        .with_state(state.clone())
+}
+
+/// What takes as long as a seller's uplink.
+fn of_uploads(state: &Arc<State>) -> Router {
+    Router::new()
+        .route(
+            "/api/v1/uploads/{upload}",
+            axum::routing::head(tus::look)
+                .patch(tus::more)
+                .delete(tus::end)
+                .post(tus::as_meant),
+        )
+        .method_not_allowed_fallback(async || Problem::edge(EdgeCode::Method))
+        .route_layer(middleware::from_fn(tus::speak))
+        .route_layer(middleware::from_fn_with_state(state.clone(), map_known))
+        .with_state(state.clone())
+}
+
+/// What speaks of an auction or an account, and so of its shard: closed until the map says how many shards there are.
+fn of_auctions(state: &Arc<State>) -> Router<Arc<State>> {
+    Router::new()
+        .route("/api/v1/auctions", get(queries::list).post(commands::create))
+        .route("/auth/{provider}", get(login::handlers::begin))
+        .route("/auth/{provider}/callback", get(login::handlers::callback))
+        .route("/api/v1/auth/refresh", post(login::handlers::refresh))
+        .route("/api/v1/auth/sign-out", post(login::handlers::sign_out))
+        .route("/api/v1/people", get(profile::names))
+        .route(
+            "/api/v1/me",
+            get(profile::look).put(profile::change).delete(profile::erase),
+        )
+        .route("/api/v1/me/export", get(export::export))
+        .route("/api/v1/me/identities", post(identities::add))
+        .route("/api/v1/me/identities/ticket", post(identities::ask))
+        .route("/api/v1/me/identities/{id}", delete(identities::remove))
+        .route("/api/v1/me/handle", put(handles::take))
+        .route("/api/v1/handles/{id}", get(handles::find))
+        .route("/api/v1/push", get(push::handlers::key))
+        .route("/api/v1/me/push", put(push::handlers::hear))
+        .route("/api/v1/me/auctions", get(my_auctions::list))
+        .route("/api/v1/me/history", get(search::handlers::history))
+        .route("/api/v1/search", get(search::handlers::search))
+        .route("/api/v1/me/auctions/{id}", put(my_auctions::watch))
+        .route(
+            "/api/v1/auctions/{id}/order",
+            get(orders::handlers::order).post(orders::handlers::step),
+        )
+        .route("/api/v1/orders", get(history::handlers::sold))
+        .route("/api/v1/admin/audit", get(history::handlers::audit))
+        .route("/api/v1/admin/work", get(jobs::list))
+        .route("/api/v1/admin/work/{id}/{good}/retry", post(jobs::retry))
+        .route("/api/v1/admin/people/{id}", get(profile::person).put(profile::judge))
+        .route(
+            "/api/v1/auctions/{id}",
+            get(queries::one).put(commands::edit).delete(commands::forget),
+        )
+        .route("/api/v1/auctions/{id}/schedule", post(commands::schedule))
+        .route("/api/v1/auctions/{id}/start", post(commands::start))
+        .route("/api/v1/auctions/{id}/resume", post(commands::resume))
+        .route("/api/v1/auctions/{id}/pause", post(commands::pause))
+        .route("/api/v1/auctions/{id}/extend", post(commands::extend))
+        .route("/api/v1/auctions/{id}/cancel", post(commands::cancel))
+        .route("/api/v1/auctions/{id}/bids", post(commands::bid))
+        .route("/api/v1/auctions/{id}/bidders", get(bidders::list).post(bidders::ask))
+        .route("/api/v1/auctions/{id}/bidders/{who}", put(bidders::say))
+        .route("/api/v1/auctions/{id}/events", get(queries::events))
+        .route("/api/v1/auctions/{id}/export", get(queries::export))
+        .route("/api/v1/auctions/{id}/chat", get(queries::chat))
+        .route("/api/v1/auctions/{id}/chat/history", get(history::handlers::chat))
+        .route("/api/v1/auctions/{id}/chat/deeds", get(history::handlers::kept))
+        .route(
+            "/api/v1/auctions/{id}/chat/orders",
+            get(moderation::rules).post(moderation::order),
+        )
+        .route("/api/v1/auctions/{id}/receipt", get(receipt::receipt))
+        .route("/api/v1/auctions/{id}/recordings", get(recordings::handlers::list))
+        .route(
+            "/api/v1/auctions/{id}/recordings/{stream}/index.m3u8",
+            get(recordings::handlers::playlist),
+        )
+        .route(
+            "/api/v1/auctions/{id}/recordings/{stream}/sale.m3u8",
+            get(recordings::handlers::sale),
+        )
+        .route(
+            "/api/v1/auctions/{id}/recordings/{stream}/{file}",
+            get(recordings::handlers::file),
+        )
+        .route("/api/v1/auctions/{id}/stream-key", post(stream_key::make))
+        .route("/whip/{id}", post(whip_whep::publish))
+        .route("/whep/{id}", post(whip_whep::watch))
+        .route("/ws", get(ws))
+        .merge(of_goods())
+        .route_layer(middleware::from_fn_with_state(state.clone(), map_known))
+}
+
+/// Items' pictures and films.
+fn of_goods() -> Router<Arc<State>> {
+    Router::new()
+        .route(
+            "/api/v1/auctions/{id}/goods",
+            get(item_media::handlers::list)
+                .put(item_media::handlers::arrange)
+                .post(tus::create)
+                .options(tus::able),
+        )
+        .route(
+            "/api/v1/auctions/{id}/goods/{good}",
+            delete(item_media::handlers::drop_one),
+        )
+        .route("/api/v1/uploads/{upload}/door", post(tus::door))
+        .route("/goods/{id}/cover", get(item_media::handlers::cover))
+        .route("/goods/{id}/{good}/{file}", get(item_media::handlers::file))
+        .route(
+            "/goods/{id}/{good}/until/{seal}/{file}",
+            get(item_media::handlers::sealed_file),
+        )
+        .route_layer(middleware::from_fn(tus::speak))
+}
+
+/// A node that just started serves before it has the map. Without it every auction would seem to be in shard 1, which
+/// would answer 'no such auction' for good to a bid that may have been accepted, or take a new auction in at the wrong
+/// place. Nothing was judged: come back soon.
+async fn map_known(FromState(state): FromState<Arc<State>>, request: Request, next: Next) -> Response {
+    if state.routes.map().shards > 0 {
+        return next.run(request).await;
+    }
+    let problem = Problem {
+        retry_after_s: Some(1),
+        ..Problem::edge(EdgeCode::Unavailable)
+    };
+    problem.into_response()
+}
+
+async fn ws(
+    FromState(state): FromState<Arc<State>>,
+    Peer(peer): Peer,
+    headers: HeaderMap,
+    upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
+) -> Response {
+    let origin = headers.get(header::ORIGIN).map(HeaderValue::to_str);
+    let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
+    if let Some(origin) = origin
+        && !origin.is_ok_and(|origin| state.welcomes(origin, host))
+    {
+        let stranger = Problem::reason(auction::Reason::Auth).because("pages of this origin may open no socket here");
+        return stranger.into_response();
+    }
+    match upgrade {
+        Ok(upgrade) => ws::upgrade(state, peer, upgrade),
+        Err(why) => Problem::edge(EdgeCode::BadRequest)
+            .because(why.body_text())
+            .into_response(),
+    }
+}
+
+/// Pages, packed for those who can unpack them. (Answers of the API are small, and packing costs where it hurts.)
+async fn fallback(method: Method, uri: Uri, request: Request) -> Response {
+    let ours = [
+        "/api/",
+        "/auth/",
+        "/.well-known/",
+        "/whip/",
+        "/whep/",
+        "/media/",
+        "/goods/",
+    ];
+    if ours.iter().any(|p| uri.path().starts_with(p)) {
+        return Problem::edge(EdgeCode::NoSuchPath).into_response();
+    }
+    if method != Method::GET && method != Method::HEAD {
+        return Problem::edge(EdgeCode::Method).into_response();
+    }
+    static_files::page(uri.path(), request.headers())
+}
+
+/// Says what is left of the limit that a call came under.
+async fn rates(request: Request, next: Next) -> Response {
+    let told = RATE.scope(Cell::new(None), async {
+        let response = next.run(request).await;
+        (response, RATE.with(Cell::get))
+    });
+    let (mut response, rate) = told.await;
+    if let Some((kind, Left { tokens, burst, fills_s })) = rate {
+        let told = [
+            ("ratelimit-policy", format!("\"{kind}\";q={burst};w={fills_s}")),
+            ("ratelimit", format!("\"{kind}\";r={tokens}")),
+        ];
+        for (name, value) in told {
+            if let Ok(value) = HeaderValue::from_str(&value) {
+                response.headers_mut().insert(HeaderName::from_static(name), value);
+            }
+        }
+    }
+    response
+}
+
+/// No request takes longer than `request_ms` to be answered (a body that streams afterwards has its own pace).
+async fn within_time(FromState(state): FromState<Arc<State>>, request: Request, next: Next) -> Response {
+    match tokio::time::timeout(Duration::from_millis(state.options.request_ms), next.run(request)).await {
+        Ok(response) => response,
+        Err(_) => Problem::edge(EdgeCode::Timeout).into_response(),
+    }
+}
+
+const CORS: [(HeaderName, &str); 4] = [
+    (header::ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
+    (
+        header::ACCESS_CONTROL_ALLOW_METHODS,
+        "GET, HEAD, POST, PUT, PATCH, DELETE",
+    ),
+    (
+        header::ACCESS_CONTROL_ALLOW_HEADERS,
+        "authorization, content-type, idempotency-key, if-match, if-none-match, traceparent, tus-resumable, upload-length, upload-metadata, upload-offset, x-http-method-override",
+    ),
+    (
+        header::ACCESS_CONTROL_EXPOSE_HEADERS,
+        "location, link, retry-after, etag, ratelimit, ratelimit-policy, tus-resumable, upload-length, upload-metadata, upload-offset",
+    ),
+];
+
+const SECURITY: [(&str, &str); 5] = [
+    ("x-content-type-options", "nosniff"),
+    ("referrer-policy", "same-origin"),
+    ("cross-origin-opener-policy", "same-origin"),
+    (
+        "permissions-policy",
+        "camera=(self), microphone=(self), display-capture=(self), geolocation=(), payment=()",
+    ),
+    ("x-frame-options", "DENY"),
+];
+
+async fn headers(FromState(state): FromState<Arc<State>>, request: Request, next: Next) -> Response {
+    let preflight =
+        request.method() == Method::OPTIONS && request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
+    let tus = tus::version(&request);
+    let mut response = if preflight {
+        let mut response = StatusCode::NO_CONTENT.into_response();
+        response
+            .headers_mut()
+            .insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static("600"));
+        response
+    } else {
+        next.run(request).await
+    };
+    let headers = response.headers_mut();
+    if let Some((name, version)) = tus {
+        headers.insert(name, version);
+    }
+    for (name, value) in CORS {
+        headers.insert(name, HeaderValue::from_static(value));
+    }
+    for (name, value) in SECURITY {
+        headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
+    }
+    let bucket = state.ports.goods.as_ref().and_then(::goods::Store::bucket);
+    if let Ok(policy) = HeaderValue::from_str(&policy(&sources(&state), bucket)) {
+        headers.insert(header::CONTENT_SECURITY_POLICY, policy);
+    }
+    // Answers of the API are of this moment; pages say for themselves how long they hold.
+    headers
+        .entry(header::CACHE_CONTROL)
+        .or_insert(HeaderValue::from_static("no-store"));
+    response
+}
+
+/// Where else than here pages load from.
+fn sources(state: &State) -> Vec<String> {
+    let cdn = Some(state.options.items_url.clone()).filter(|url| !url.is_empty());
+    state.edges().into_iter().chain(cdn).collect()
+}
+
+/// The content security policy: nothing but our own files, connections and recordings only of this cluster's nodes; uploads may go into
+/// its bucket.
+fn policy(edges: &[String], bucket: Option<&str>) -> String {
+    let (mut connect, mut media) = (String::from("'self'"), String::new());
+    if let Some(bucket) = bucket {
+        connect.push_str(&format!(" {bucket}"));
+    }
+    for edge in edges {
+        let edge = edge.trim_end_matches('/');
+        // A node's URL comes from the operator's map; anything that could end the directive is left out.
+        if edge.contains([';', ',', ' ', '\'']) || !edge.starts_with("http") {
+            continue;
+        }
+        connect.push_str(&format!(" {edge} {}", edge.replacen("http", "ws", 1)));
+        media.push_str(&format!(" {edge}"));
+    }
+    format!(
+        "default-src 'self'; script-src 'self'; style-src 'self'; img-src 'self' data: blob:{media}; \
+         media-src 'self' blob: mediastream:{media}; worker-src 'self' blob:; connect-src {connect}; object-src 'none'; \
+         base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::policy;
+
+    #[test]
+    fn pages_connect_to_this_cluster_only() {
+        let edges = [
+            "http://10.0.0.2:8080/",
+            "https://b.example",
+            "javascript:x",
+            "http://x; script-src *",
+        ];
+        let policy = policy(&edges.map(String::from), Some("https://s3.example"));
+        assert!(policy.contains(
+            "connect-src 'self' https://s3.example http://10.0.0.2:8080 ws://10.0.0.2:8080 https://b.example wss://b.example; object-src"
+        ));
+        assert!(policy.contains("media-src 'self' blob: mediastream: http://10.0.0.2:8080 https://b.example; worker"));
+    }
+}

@@ -1,0 +1,414 @@
+//! The HTTP API as OpenAPI, gathered from the handlers themselves, so that it can't say what isn't so.
+
+use super::{asyncapi::Heard, problem_catalog as problems};
+use crate::{
+    accounts::{export, guest as people, handles, identities, my_auctions as mine, profile as me},
+    admin::{backup as copies, cluster, handlers as admin},
+    auctions::{bidders, commands as auctions, queries as read},
+    auth::login::handlers as signin,
+    chat::moderation as house,
+    dto::Say,
+    history::handlers as notes,
+    item_media::{handlers as goods, jobs as work, tus as uploads},
+    orders::{handlers as orders, receipt},
+    push::handlers as push,
+    recordings::handlers as recordings,
+    search::handlers as search,
+    video::{stream_key, whip_whep as media},
+};
+use axum::http::StatusCode;
+use serde_json::{Value, json};
+use utoipa::{
+    Modify, OpenApi,
+    openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme},
+};
+
+#[derive(OpenApi)]
+#[openapi(
+    info(title = "Rushroom", description = "Live auctions whose countdown the bids themselves shorten. See docs/api/websocket.md for the WebSocket."),
+    paths(
+        people::guest,
+        signin::ways, signin::jwks, signin::begin, signin::callback, signin::refresh, signin::sign_out,
+        me::look, me::change, export::export, me::erase, me::names, me::person, me::judge, mine::list, mine::watch, search::search, search::history,
+        goods::list, goods::arrange, goods::drop_one, goods::cover, goods::file, goods::sealed_file,
+        uploads::create, uploads::look, uploads::more, uploads::end, uploads::as_meant, uploads::door,
+        push::key, push::hear, handles::take, handles::find,
+        identities::ask, identities::add, identities::remove,
+        orders::order, orders::step, notes::chat, notes::kept, notes::sold, notes::audit,
+        read::list, read::one, read::events, read::export, read::chat, house::order, house::rules,
+        auctions::create, auctions::edit, auctions::forget, auctions::schedule, auctions::start, auctions::resume, auctions::pause,
+        auctions::extend, auctions::cancel, auctions::bid,
+        bidders::list, bidders::ask, bidders::say,
+        media::publish, media::watch, media::patch, media::choose, media::end,
+        stream_key::make,
+        recordings::list, recordings::playlist, recordings::sale, recordings::file, receipt::receipt,
+        cluster::status, cluster::stop,
+        admin::overview, admin::events, admin::explain, admin::change, admin::transfer, admin::versions,
+        copies::image, copies::restore, copies::recover,
+        work::list, work::retry, problems::list,
+    ),
+    components(schemas(Say, Heard)),
+    modifiers(&Bearer)
+)]
+struct Api;
+
+struct Bearer;
+
+impl Modify for Bearer {
+    fn modify(&self, api: &mut utoipa::openapi::OpenApi) {
+        let scheme = HttpBuilder::new()
+            .scheme(HttpAuthScheme::Bearer)
+            .bearer_format("JWT")
+            .build();
+        let components = api.components.get_or_insert_default();
+        components.add_security_scheme("bearer", SecurityScheme::Http(scheme));
+    }
+}
+
+/// What an id looks like.
+const ID: &str = "^[A-Za-z0-9_-]{1,64}$";
+
+/// Fields that hold one of a few words, wherever they stand. The edge's tests hold real answers against them.
+const WORDS: [(&str, &[&str]); 7] = [
+    ("phase", &["draft", "scheduled", "live", "paused", "closed"]),
+    ("outcome", &["sold", "unsold", "cancelled"]),
+    (
+        "ty",
+        &[
+            "open", "bid", "raise", "pause", "resume", "extend", "held", "close", "stream",
+        ],
+    ),
+    ("stage", &["open", "held", "settled", "free"]),
+    ("state", &["live", "whole", "broken_off"]),
+    ("work", &["working", "waiting", "ready", "refused", "given_up"]),
+    ("standing", &["asked", "admitted", "barred"]),
+];
+
+/// Says of a schema's fields which words they hold.
+fn words(schema: &mut Value) {
+    for way in schema
+        .get_mut("oneOf")
+        .and_then(Value::as_array_mut)
+        .into_iter()
+        .flatten()
+    {
+        words(way);
+    }
+    let fields = schema.get_mut("properties").and_then(Value::as_object_mut);
+    for (name, field) in fields.into_iter().flatten() {
+        let known = WORDS.iter().find(|(known, _)| known == name);
+        let (Some((_, words)), false) = (known, field.get("enum").is_some()) else {
+            continue;
+        };
+        let mut words: Vec<Value> = words.iter().map(|word| json!(word)).collect();
+        if field["type"].is_array() {
+            words.push(Value::Null);
+        }
+        field["enum"] = json!(words);
+    }
+}
+
+/// What holds for all operations and needn't be said with each: refusals are problems, keys make calls repeatable, ids have a form, and
+/// a body that needs no field needn't be there.
+fn polish(api: &mut Value) {
+    let needed = |schema: &Value| schema.get("required").is_some() || schema.get("oneOf").is_some();
+    let needs: Vec<String> = api["components"]["schemas"]
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(_, schema)| needed(schema))
+        .map(|(name, _)| format!("#/components/schemas/{name}"))
+        .collect();
+    // Pairs, which the derive calls any lists.
+    let pair = json!({"type": "array", "minItems": 2, "maxItems": 2, "items": {"type": "integer", "minimum": 0}});
+    for schema in ["Auction", "NewAuction"] {
+        api["components"]["schemas"][schema]["properties"]["increments"]["items"] = pair.clone();
+    }
+    for asked in ["BidInput", "ChatOrder", "JoiningNode", "MapChange"] {
+        unsigned(&mut api["components"]["schemas"][asked]);
+    }
+    let roles = crate::auth::ROLES.map(|(word, _)| word);
+    api["components"]["schemas"]["AccountJudgement"]["properties"]["roles"]["items"]["enum"] = json!(roles);
+    // Ways to say one thing or another: none has fields beyond its own, which the derive says of plain objects only.
+    let schemas = api["components"]["schemas"].as_object_mut();
+    for (name, schema) in schemas.into_iter().flatten() {
+        words(schema);
+        if name == "ServerFrame" {
+            continue; // A newer edge may say more.
+        }
+        let ways = schema.get_mut("oneOf").and_then(Value::as_array_mut);
+        for way in ways.into_iter().flatten() {
+            if way.get("type").is_some_and(|kind| kind == "object") {
+                way["additionalProperties"] = json!(false);
+            }
+        }
+    }
+    let paths = api["paths"]
+        .as_object_mut()
+        .into_iter()
+        .flat_map(|paths| paths.iter_mut());
+    for (path, item) in paths {
+        for (method, operation) in item.as_object_mut().into_iter().flat_map(|item| item.iter_mut()) {
+            refusals(path, operation);
+            bytes(operation);
+            operation["operationId"] = json!(name(method, path));
+            let body = &operation["requestBody"]["content"]["application/json"]["schema"]["$ref"];
+            if body
+                .as_str()
+                .is_some_and(|body| !needs.iter().any(|needed| needed == body))
+            {
+                operation["requestBody"]["required"] = json!(false);
+            }
+            parameters(path, method, operation);
+        }
+    }
+}
+
+/// `GET /api/v1/auctions/{id}/events` is `getAuctionEvents`: by these names other languages call it.
+fn name(method: &str, path: &str) -> String {
+    let parts: Vec<&str> = path
+        .trim_start_matches("/api/v1")
+        .split('/')
+        .filter(|part| !part.is_empty())
+        .collect();
+    let named = parts.iter().enumerate().filter(|(_, part)| !part.starts_with('{'));
+    let words = named.flat_map(|(at, part)| {
+        let one_of_them = parts.get(at + 1).is_some_and(|next| next.starts_with('{'));
+        let part = if one_of_them {
+            part.strip_suffix('s').unwrap_or(part)
+        } else {
+            part
+        };
+        part.split(|c: char| !c.is_alphanumeric())
+            .filter(|word| !word.is_empty())
+    });
+    words.fold(method.to_owned(), |name, word| {
+        let (first, rest) = word.split_at(1);
+        name + &first.to_uppercase() + rest
+    })
+}
+
+/// Says of all numbers in a schema how far they go: the derive writes unsigned ones as signed.
+fn unsigned(schema: &mut Value) {
+    match schema {
+        Value::Array(ways) => ways.iter_mut().for_each(unsigned),
+        Value::Object(fields) => {
+            let most = match fields.get("format").and_then(Value::as_str) {
+                Some("int64") => u64::MAX,
+                Some("int32") => u64::from(u32::MAX),
+                _ => return fields.values_mut().for_each(unsigned),
+            };
+            fields.remove("format");
+            fields.entry("maximum").or_insert(json!(most));
+        }
+        _ => {}
+    }
+}
+
+/// Bodies that are bytes, which the derive calls lists of numbers.
+fn bytes(operation: &mut Value) {
+    for body in ["/requestBody/content", "/responses/200/content"] {
+        let kinds = operation.pointer_mut(body).and_then(Value::as_object_mut);
+        for (_, content) in kinds
+            .into_iter()
+            .flatten()
+            .filter(|(kind, _)| kind.ends_with("octet-stream"))
+        {
+            content["schema"] = json!({"type": "string", "format": "binary"});
+        }
+    }
+}
+
+fn refusals(path: &str, operation: &mut Value) {
+    let problem = json!({"$ref": "#/components/schemas/Problem"});
+    let told = json!({"application/problem+json": {"schema": problem}});
+    let Some(responses) = operation["responses"].as_object_mut() else {
+        return;
+    };
+    for (status, response) in responses.iter_mut() {
+        let known = status.parse().ok().and_then(|status| StatusCode::from_u16(status).ok());
+        if let (None, Some(known)) = (response.get("description"), known) {
+            response["description"] = json!(known.canonical_reason());
+        }
+        if response["content"]["application/json"]["schema"] == problem {
+            response["content"] = told.clone();
+        }
+    }
+    // Sessions are opened by their keys: whoever comes there may have no token.
+    let signed = responses.contains_key("401") && !path.starts_with("/api/v1/auth/");
+    let other = json!({"description": "Any other refusal; `code` says which.", "content": told});
+    responses.insert("default".into(), other);
+    if signed {
+        operation["security"] = json!([{"bearer": []}]);
+    }
+}
+
+fn parameters(path: &str, method: &str, operation: &mut Value) {
+    let mut all = operation["parameters"].as_array().cloned().unwrap_or_default();
+    for parameter in &mut all {
+        let named = ["id", "who"].iter().any(|name| parameter["name"] == *name);
+        if parameter["name"] == "Idempotency-Key" || named && parameter["schema"]["type"] == "string" {
+            parameter["schema"]["pattern"] = json!(ID);
+        }
+        // Absent is absent: nobody can write `null` into an address.
+        if let Some(types) = parameter["schema"]["type"].as_array() {
+            let types: Vec<Value> = types.iter().filter(|kind| **kind != "null").cloned().collect();
+            parameter["schema"]["type"] = types.first().cloned().unwrap_or_default();
+        }
+        unsigned(&mut parameter["schema"]);
+    }
+    let keyless = ["/order", "/stream-key", "/goods", "/{good}"]
+        .iter()
+        .any(|end| path.ends_with(end));
+    let changes = method != "get" && path.starts_with("/api/v1/auctions") && !keyless;
+    if changes && all.iter().all(|parameter| parameter["name"] != "Idempotency-Key") {
+        let what = "The same call under the same key is done once.";
+        all.push(
+            json!({"name": "Idempotency-Key", "in": "header", "required": false, "description": what,
+            "schema": {"type": "string", "pattern": ID}}),
+        );
+    }
+    if !all.is_empty() {
+        operation["parameters"] = json!(all);
+    }
+}
+
+/// The API, and the frames of the WebSocket among its schemas.
+pub(super) fn described() -> Value {
+    let mut api = serde_json::to_value(Api::openapi()).unwrap_or_default();
+    polish(&mut api);
+    api
+}
+
+/// The API's description as JSON (`rushroom openapi`).
+#[must_use]
+pub fn openapi() -> String {
+    serde_json::to_string_pretty(&described()).unwrap_or_default()
+}
+
+pub(super) async fn serve() -> impl axum::response::IntoResponse {
+    // Anybody may ask, and it never changes.
+    static SAID: std::sync::LazyLock<String> = std::sync::LazyLock::new(openapi);
+    ([(axum::http::header::CONTENT_TYPE, "application/json")], SAID.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::auctions::commands::bounds;
+
+    /// Whoever builds on the API sees in a diff what changed in it. `OPENAPI=write cargo test -p router openapi` writes it.
+    #[test]
+    fn the_descriptions_are_committed() {
+        for (name, said) in [("openapi", openapi()), ("asyncapi", crate::asyncapi())] {
+            let path = format!("{}/../docs/{name}.json", env!("CARGO_MANIFEST_DIR"));
+            if std::env::var("OPENAPI").is_ok_and(|what| what == "write") {
+                std::fs::write(&path, said.clone() + "\n").unwrap();
+            }
+            let committed = std::fs::read_to_string(&path).unwrap();
+            assert!(
+                committed.trim_end() == said,
+                "docs/{name}.json isn't what the code says"
+            );
+        }
+    }
+
+    /// `serde` lets a variant without fields have any (`Barred`, where `Barred {}` has none).
+    #[test]
+    fn what_is_more_than_described_is_refused() {
+        fn is_taken<T: serde::de::DeserializeOwned>(text: &str) -> bool {
+            serde_json::from_str::<T>(text).is_ok()
+        }
+        type Taken = fn(&str) -> bool;
+        let table: [(&str, Taken); 4] = [
+            (r#""standing": "barred""#, is_taken::<bidders::Said>),
+            (r#""step": "settle""#, is_taken::<orders::Wanted>),
+            (r#""kind": "slow", "s": 5"#, is_taken::<house::Wanted>),
+            (r#""change": {"kind": "go"}"#, is_taken::<admin::Ask>),
+        ];
+        for (said, is_taken) in table {
+            assert!(is_taken(&format!("{{{said}}}")), "{said}");
+            assert!(!is_taken(&format!("{{{said}, \"more\": 1}}")), "{said}");
+        }
+        assert!(!is_taken::<admin::Ask>(r#"{"change": {"kind": "go", "more": 1}}"#));
+    }
+
+    #[test]
+    fn each_operation_has_a_name_of_its_own() {
+        let api = described();
+        let operations = api["paths"]
+            .as_object()
+            .unwrap()
+            .values()
+            .flat_map(|item| item.as_object().unwrap().values());
+        let mut names: Vec<&str> = operations
+            .map(|operation| operation["operationId"].as_str().unwrap())
+            .collect();
+        assert!(names.contains(&"getAuctionEvents"), "{names:?}");
+        let all = names.len();
+        names.sort_unstable();
+        names.dedup();
+        assert_eq!(names.len(), all, "{names:?}");
+    }
+
+    /// A parameter that is said to stand in the path stands in it.
+    #[test]
+    fn places_of_parameters() {
+        let api: Value = serde_json::from_str(&openapi()).unwrap();
+        let of_all = |item: &Value| item.as_object().unwrap().values().cloned().collect::<Vec<_>>();
+        for (path, item) in api["paths"].as_object().unwrap() {
+            for parameter in of_all(item)
+                .iter()
+                .flat_map(|operation| operation["parameters"].as_array())
+                .flatten()
+            {
+                let named = path.contains(&format!("{{{}}}", parameter["name"].as_str().unwrap()));
+                assert_eq!(parameter["in"] == "path", named, "{path}: {parameter}");
+            }
+        }
+    }
+
+    /// A value that is so large, a text that is so long, or so many steps of a ladder.
+    fn reaching(bound: &str, edge: i64) -> Value {
+        match bound {
+            "minLength" | "maxLength" => "x".repeat(usize::try_from(edge).unwrap()).into(),
+            "minItems" | "maxItems" => (0..edge).map(|from| json!([from, 1])).collect(),
+            _ => edge.into(),
+        }
+    }
+
+    /// A field's bounds stand in the rules (`auction::terms`) and are shown here: the two say the same.
+    #[test]
+    fn the_bounds_that_are_shown_are_those_that_hold() {
+        let api: Value = serde_json::from_str(&openapi()).unwrap();
+        let schemas = &api["components"]["schemas"];
+        let mut looked_at = 0;
+        for (schema, place) in [
+            ("NewAuction", ""),
+            ("RushBody", "/rush"),
+            ("SoftCloseBody", "/soft_close"),
+        ] {
+            for (field, rule) in schemas[schema]["properties"].as_object().unwrap() {
+                for (bound, beyond) in [
+                    ("minimum", -1),
+                    ("maximum", 1),
+                    ("minLength", -1),
+                    ("maxLength", 1),
+                    ("minItems", -1),
+                    ("maxItems", 1),
+                ] {
+                    let Some(edge) = rule[bound].as_i64().filter(|edge| edge + beyond >= 0) else {
+                        continue;
+                    };
+                    let at = format!("{place}/{field}");
+                    assert_eq!(bounds(&at, reaching(bound, edge)), Ok(()), "{at}: {bound} {edge}");
+                    let more = reaching(bound, edge + beyond);
+                    assert!(bounds(&at, more).is_err(), "{at} beyond {bound} {edge}");
+                    looked_at += 1;
+                }
+            }
+        }
+        assert!(looked_at >= 21, "{looked_at}");
+    }
+}

@@ -1,0 +1,95 @@
+//! Another way to sign in to an account: proof that one person is behind both.
+//!
+//! ```text
+//!   page --token of m-ann--> ticket{m-ann} --/auth/kakao?link=ticket--> … provider … --#linked=proof{m-ann, whom}--> page
+//!   page --token of m-ann, proof--> linked
+//! ```
+//!
+//! The account's own token is asked for at both ends. Without the ticket somebody could have *their* identity proven for
+//! another's account, and lure the owner to a page that hands the proof in. Without the token at the end somebody could lure a
+//! person through a provider where they are signed in, and would own what is proven there.
+
+use super::{Proven, flow_state::LASTS_MS};
+use crate::auth::signer::Seals;
+use auction::Id;
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+
+const TICKET: &str = "link";
+const PROOF: &str = "linked";
+
+fn fresh(at: &str, now_ms: u64) -> Option<()> {
+    let age = now_ms.checked_sub(at.parse().ok()?)?;
+    (age <= LASTS_MS).then_some(())
+}
+
+/// Says that `account` wants another way to sign in.
+pub(crate) fn ticket(seals: &Seals, account: &Id, now_ms: u64) -> String {
+    seals.seal(TICKET, &format!("{now_ms}.{account}"))
+}
+
+/// Whose ticket it is, if it is good still.
+pub(crate) fn holder(seals: &Seals, ticket: &str, now_ms: u64) -> Option<Id> {
+    let opened = seals.open(TICKET, ticket)?;
+    let (at, account) = opened.text.split_once('.')?;
+    fresh(at, now_ms)?;
+    Id::parse(account)
+}
+
+/// Says that whoever is `account` has proven to be this person, too.
+pub(crate) fn proof(seals: &Seals, account: &Id, proven: &Proven, now_ms: u64) -> String {
+    let [issuer, subject] = [&proven.issuer, &proven.subject].map(|text| URL_SAFE_NO_PAD.encode(text));
+    seals.seal(PROOF, &format!("{now_ms}.{account}.{issuer}.{subject}"))
+}
+
+/// Whom `account` has proven to be, too.
+pub(crate) fn proven(seals: &Seals, proof: &str, account: &Id, now_ms: u64) -> Option<Proven> {
+    let opened = seals.open(PROOF, proof)?;
+    let mut parts = opened.text.split('.');
+    let (at, whose, issuer, subject) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
+    fresh(at, now_ms)?;
+    let text = |part: &str| String::from_utf8(URL_SAFE_NO_PAD.decode(part).ok()?).ok();
+    (whose == account.as_str()).then_some(())?;
+    Some(Proven {
+        issuer: text(issuer)?,
+        subject: text(subject)?,
+        name: None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::options::{Options, Secret};
+
+    #[test]
+    fn a_proof_is_good_for_one_account_and_some_minutes() {
+        let seals = |secret: &[u8]| {
+            Seals::new(&Options {
+                token_secret: Secret::of(secret),
+                ..Options::default()
+            })
+        };
+        let (ours, theirs) = (seals(b"ours"), seals(b"theirs"));
+        let [ann, bob] = ["m-ann", "m-bob"].map(|id| Id::parse(id).unwrap());
+        let eve = Proven {
+            issuer: "https://id.example/x.y".into(),
+            subject: "이브.1".into(),
+            name: None,
+        };
+        let (ticket, proof) = (ticket(&ours, &ann, 5), proof(&ours, &ann, &eve, 5));
+        let late = 6 + LASTS_MS;
+        assert_eq!(holder(&ours, &ticket, late - 1), Some(ann.clone()));
+        assert_eq!(proven(&ours, &proof, &ann, late - 1), Some(eve));
+        for (what, seals, text, account, now) in [
+            ("too late", &ours, &proof, &ann, late),
+            ("another account's", &ours, &proof, &bob, 5),
+            ("another cluster's", &theirs, &proof, &ann, 5),
+            ("a ticket", &ours, &ticket, &ann, 5),
+        ] {
+            assert_eq!(proven(seals, text, account, now), None, "{what}");
+        }
+        assert_eq!(holder(&ours, &ticket, late), None);
+        assert_eq!(holder(&ours, &proof, 5), None, "a proof is no ticket");
+    }
+}

@@ -1,0 +1,257 @@
+//! What becomes of a sale: paid, declined, offered to the next bidder, delivered.
+//!
+//! Money moves first, words follow: a hold is made before the order says so, under a key that makes it one hold however often it is asked
+//! for; and what the order then refuses (it was offered to somebody else meanwhile) is given back, as is what it never heard of.
+
+use super::{
+    payments::{Owed, Unpaid},
+    settlement::{self, clear},
+};
+use crate::{
+    auth::User,
+    edge::State,
+    http::{
+        AuctionPath, Json, Signed,
+        problem::{EdgeCode, Problem},
+    },
+    push,
+};
+use auction::{
+    AuctionId, Id, Reason,
+    order::{Ask, DUE_MS, Order, Stage, Step},
+};
+use axum::extract::State as FromState;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// An order as those see it whom it concerns.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+#[schema(as = Order)]
+pub(crate) struct OrderBody {
+    auction: String,
+    seller: String,
+    /// To whom it is offered, or was last.
+    to: String,
+    /// Minor units.
+    amount: u64,
+    currency: String,
+    /// `open` (to be paid), `held` (paid, to be delivered), `settled`, `free` (nobody has it).
+    stage: &'static str,
+    /// 1: the winner's; each later one is to the next bidder.
+    offer: u32,
+    /// Until when it is to be paid, unix ms.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    due_ms: Option<u64>,
+    /// Bidders to whom it may still be offered. Only the seller is told.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<usize>,
+}
+
+impl OrderBody {
+    pub(crate) fn is_to(&self, who: &Id) -> bool {
+        self.to == who.as_str()
+    }
+
+    pub(crate) fn of(auction: &AuctionId, order: &Order, user: &User) -> OrderBody {
+        OrderBody {
+            auction: auction.into(),
+            seller: (&order.seller).into(),
+            to: (&order.to).into(),
+            amount: order.amount,
+            currency: order.currency.as_str().into(),
+            stage: order.stage.word(),
+            offer: order.offer,
+            due_ms: order.due_ms.filter(|_| order.stage == Stage::Open),
+            next: (user.id != order.to).then_some(order.next.len()),
+        }
+    }
+}
+
+/// An order that concerns somebody; else there is none.
+pub(crate) async fn look(state: &Arc<State>, auction: &AuctionId, user: &User) -> Result<Arc<Order>, Problem> {
+    let order = deal(state, auction, None).await?;
+    if order.concerns(&user.actor()) {
+        Ok(order)
+    } else {
+        Err(Problem::edge(EdgeCode::NotSold))
+    }
+}
+
+async fn deal(state: &Arc<State>, auction: &AuctionId, ask: Option<Ask>) -> Result<Arc<Order>, Problem> {
+    settlement::deal(state, auction, ask)
+        .await?
+        .map_err(|reason| match reason {
+            Reason::NotFound => Problem::edge(EdgeCode::NotSold),
+            reason => Problem::reason(reason),
+        })
+}
+
+/// How a sale's order stands: for its buyer, its seller and operators.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)),
+    responses((status = 200, body = OrderBody), (status = 401, body = Problem), (status = 404, body = Problem)))]
+pub(crate) async fn order(
+    FromState(state): FromState<Arc<State>>,
+    AuctionPath(auction): AuctionPath,
+    Signed(user): Signed,
+) -> Result<axum::Json<OrderBody>, Problem> {
+    let order = look(&state, &auction, &user).await?;
+    Ok(axum::Json(OrderBody::of(&auction, &order, &user)))
+}
+
+/// What is wanted of an order.
+#[derive(Deserialize, ToSchema)]
+#[serde(tag = "step", rename_all = "snake_case", deny_unknown_fields)]
+#[schema(as = OrderStep)]
+pub(crate) enum Wanted {
+    /// The buyer pays: the amount is held until the seller has delivered.
+    Pay {
+        /// What the payment provider's page calls the way to pay.
+        #[serde(default)]
+        method: String,
+    },
+    /// The buyer doesn't want it after all.
+    Decline {},
+    /// The seller says within how many hours it is to be paid; after that it may be offered to the next bidder.
+    Due {
+        #[schema(minimum = 1, maximum = 720)]
+        hours: u32,
+    },
+    /// To the next bidder, for the most that they bid.
+    Offer {},
+    /// Nobody paid in time, and the seller waits no longer: it can't be paid any more.
+    End {},
+    /// The seller has delivered: the money is paid out.
+    Settle {},
+    /// The seller can't deliver: the money goes back.
+    Release {},
+}
+
+/// Takes an order a step on.
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)), request_body = Wanted,
+    responses((status = 200, body = OrderBody), (status = 401, body = Problem), (status = 402, body = Problem),
+        (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn step(
+    FromState(state): FromState<Arc<State>>,
+    AuctionPath(auction): AuctionPath,
+    Signed(user): Signed,
+    Json(wanted): Json<Wanted>,
+) -> Result<axum::Json<OrderBody>, Problem> {
+    state.limit_command(&user)?;
+    let before = look(&state, &auction, &user).await?;
+    if matches!(wanted, Wanted::Pay { .. }) && is_paid(&before, &user) {
+        return Ok(axum::Json(OrderBody::of(&auction, &before, &user)));
+    }
+    let ask = |step: &Step| Ask {
+        auction: auction.clone(),
+        actor: user.actor(),
+        // The leader says when.
+        now_ms: 0,
+        step: step.clone(),
+    };
+    let step = match &wanted {
+        Wanted::Pay { method } => pay(&state, &auction, &user, &before, method).await?,
+        Wanted::Decline {} => Step::Decline,
+        Wanted::Due { hours } => Step::Due {
+            for_ms: u64::from(*hours) * DUE_MS.start(),
+        },
+        Wanted::Offer {} if before.next.is_empty() => {
+            return Err(Problem::reason(Reason::WrongPhase).because("nobody is next"));
+        }
+        Wanted::Offer {} => {
+            // Nobody else is asked for money before the last one has theirs back.
+            let ended = deal(&state, &auction, Some(ask(&Step::End))).await?;
+            clear(&state, &auction, &ended).await.map_err(unpaid)?;
+            Step::Offer
+        }
+        Wanted::End {} => Step::End,
+        Wanted::Settle {} => Step::Settle,
+        Wanted::Release {} => Step::Release,
+    };
+    let order = match deal(&state, &auction, Some(ask(&step))).await {
+        Err(problem) if problem.status == 409 || problem.status == 403 => {
+            let Some(now) = done(&state, &auction, &user, &before, &step).await? else {
+                return Err(problem);
+            };
+            now
+        }
+        told => told?,
+    };
+    match step {
+        Step::Offer => push::offered(&state, &auction, &order),
+        _ => clear(&state, &auction, &order).await.map_err(unpaid)?,
+    }
+    Ok(axum::Json(OrderBody::of(&auction, &order, &user)))
+}
+
+/// The order, if a step that it refuses was taken before: tapped twice at once, or its answer was lost. What was held for nothing goes back.
+async fn done(
+    state: &Arc<State>,
+    auction: &AuctionId,
+    user: &User,
+    before: &Order,
+    step: &Step,
+) -> Result<Option<Arc<Order>>, Problem> {
+    let now = match look(state, auction, user).await {
+        Err(problem) if problem.status == 404 => None,
+        // Money stays where it is until it is sure whose it is.
+        now => Some(now?),
+    };
+    let is_done = |now: &Order| match step {
+        Step::Pay { .. } => is_paid(now, user),
+        Step::Offer => now.stage == Stage::Open && now.offer == before.offer + 1,
+        _ => false,
+    };
+    let now = now.filter(|now| is_done(now));
+    if let (Step::Pay { hold, .. }, None) = (step, &now)
+        && let Err(why) = state.ports.payments.release(hold).await
+    {
+        tracing::error!(%auction, %why, "a hold that no order wants could not be released");
+    }
+    Ok(now)
+}
+
+/// By this buyer, whose answer may have been lost.
+fn is_paid(order: &Order, user: &User) -> bool {
+    order.stage == Stage::Held && order.to == user.id
+}
+
+/// Has the amount held.
+async fn pay(
+    state: &Arc<State>,
+    auction: &AuctionId,
+    user: &User,
+    order: &Order,
+    method: &str,
+) -> Result<Step, Problem> {
+    if order.stage != Stage::Open {
+        return Err(Problem::reason(Reason::WrongPhase));
+    }
+    if order.to != user.id {
+        return Err(Problem::reason(Reason::Auth));
+    }
+    let key = settlement::key(auction, order);
+    let owed = Owed {
+        auction,
+        buyer: &user.id,
+        amount: order.amount,
+        currency: order.currency,
+        key: &key,
+        method,
+    };
+    let hold = state.ports.payments.hold(&owed).await.map_err(unpaid)?;
+    Ok(Step::Pay {
+        offer: order.offer,
+        hold,
+    })
+}
+
+fn unpaid(why: Unpaid) -> Problem {
+    match why {
+        Unpaid::Declined => Problem::edge(EdgeCode::Declined),
+        Unpaid::Unavailable => Problem {
+            retry_after_s: Some(1),
+            ..Problem::edge(EdgeCode::Unavailable)
+        },
+    }
+}

@@ -1,0 +1,201 @@
+//! The way to push services: messages that only one browser can read (RFC 8291), under our name (VAPID, RFC 8292).
+//!
+//! An address comes from a browser, so it could name anything that this node reaches. Only services that the operator names are posted to.
+//!
+//! The key is made of the cluster's secret: each node signs as any other would. A browser's subscription is bound to the key that it was made
+//! with, so after a rotation the old one signs for those that know it.
+
+use crate::{
+    auth::{login::client::Wire, wall_ms},
+    options::{Options, Secret},
+};
+use arc_swap::ArcSwap;
+use auction::people::Push;
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
+use reqwest::{StatusCode, Url};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+use web_push_native::{
+    Auth, encrypt,
+    p256::{
+        PublicKey, SecretKey,
+        ecdsa::{Signature, SigningKey, signature::Signer},
+        elliptic_curve::sec1::ToEncodedPoint,
+    },
+};
+
+/// A service that takes longer is asked again later.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// For so long a word is news, s.
+const FRESH_S: u64 = 600;
+/// A signed word on who we are holds for so long, s.
+const SIGNED_S: u64 = 3_600;
+
+/// What became of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Posted {
+    Taken,
+    /// That browser doesn't listen any more.
+    Gone,
+    /// The service doesn't take it from us: our key or our contact isn't to its liking.
+    Refused,
+    Later,
+}
+
+/// Posts messages.
+pub(crate) struct Post {
+    /// Made for the first message: most nodes of most clusters send none. Absent then: it could not be made.
+    wire: OnceLock<Option<Wire>>,
+    /// The newest first, with its public half.
+    keys: ArcSwap<Vec<(String, SigningKey)>>,
+    services: Vec<String>,
+    contact: String,
+}
+
+impl Post {
+    pub(crate) fn new(options: &Options) -> Post {
+        Post {
+            wire: OnceLock::new(),
+            keys: ArcSwap::from_pointee(options.secrets().iter().filter_map(key).collect()),
+            services: options.push_services.clone(),
+            contact: options.push_contact.clone(),
+        }
+    }
+
+    /// From now on browsers subscribe with the first one's key, and those that did with another's hear of things, too.
+    pub(crate) fn replace(&self, secrets: &[Secret]) {
+        self.keys.store(Arc::new(secrets.iter().filter_map(key).collect()));
+    }
+
+    /// The key that browsers subscribe with. None: there are no services.
+    pub(crate) fn key(&self) -> Option<String> {
+        let keys = self.keys.load();
+        let (key, _) = keys.first().filter(|_| !self.services.is_empty())?;
+        Some(key.clone())
+    }
+
+    /// Whether something could be posted there.
+    pub(crate) fn takes(&self, to: &Push) -> bool {
+        let is_ours = || self.keys.load().iter().any(|(ours, _)| *ours == to.ours);
+        self.place(&to.endpoint).is_some() && ears(to).is_some() && is_ours()
+    }
+
+    /// An address at a service that the operator names: `HOST`, `*.HOST` for all below it, or a whole origin.
+    fn place(&self, endpoint: &str) -> Option<Url> {
+        let url = Url::parse(endpoint).ok()?;
+        let host = url.host_str()?;
+        let is_plain = url.scheme() == "https" && url.port().is_none() && url.username().is_empty();
+        let is_known = self.services.iter().any(|service| match service.strip_prefix("*.") {
+            _ if service.contains("://") => url.origin().ascii_serialization() == *service,
+            Some(above) => is_plain && host.strip_suffix(above).is_some_and(|below| below.ends_with('.')),
+            None => is_plain && host == service,
+        });
+        is_known.then_some(url)
+    }
+
+    pub(super) async fn send(&self, to: &Push, text: &[u8]) -> Posted {
+        let wire = self.wire.get_or_init(|| Wire::new(PATIENCE).ok());
+        let (Some(wire), Some(place), Some((key, auth))) = (wire, self.place(&to.endpoint), ears(to)) else {
+            return Posted::Gone;
+        };
+        let keys = self.keys.load_full();
+        let Some((_, signer)) = keys.iter().find(|(ours, _)| *ours == to.ours) else {
+            return Posted::Gone;
+        };
+        let Ok(sealed) = encrypt(text.to_vec(), &key, &auth) else {
+            return Posted::Gone;
+        };
+        let aud = place.origin().ascii_serialization();
+        let word = signed(signer, &aud, &self.contact, wall_ms() / 1_000 + SIGNED_S);
+        let request = wire.post(place.as_str()).body(sealed);
+        let answer = request
+            .header("content-encoding", "aes128gcm")
+            .header("content-type", "application/octet-stream")
+            .header("ttl", FRESH_S)
+            .header("urgency", "high")
+            .header("authorization", format!("vapid t={word}, k={}", to.ours))
+            .send()
+            .await;
+        match answer.map(|answer| answer.status()) {
+            Ok(status) if status.is_success() => Posted::Taken,
+            Ok(StatusCode::NOT_FOUND | StatusCode::GONE) => Posted::Gone,
+            Ok(StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT) => Posted::Later,
+            Ok(status) if status.is_client_error() => {
+                tracing::warn!(service = aud, %status, "a push service refuses what we send (push.contact?)");
+                Posted::Refused
+            }
+            _ => Posted::Later,
+        }
+    }
+}
+
+/// The key pair that a secret gives. None: out of 256 numbers none is a key, which doesn't happen.
+fn key(secret: &Secret) -> Option<(String, SigningKey)> {
+    let number = |try_: u8| {
+        let mut context = ring::digest::Context::new(&ring::digest::SHA256);
+        context.update(b"rushroom push key 1\n");
+        context.update(&secret.0);
+        context.update(&[try_]);
+        SecretKey::from_slice(context.finish().as_ref()).ok()
+    };
+    let key = (0..=u8::MAX).find_map(number)?;
+    let public = BASE64.encode(key.public_key().to_encoded_point(false));
+    Some((public, SigningKey::from(&key)))
+}
+
+/// By what a browser hears.
+fn ears(to: &Push) -> Option<(PublicKey, Auth)> {
+    let key = PublicKey::from_sec1_bytes(&BASE64.decode(&to.key).ok()?).ok()?;
+    let auth = BASE64.decode(&to.auth).ok().filter(|auth| auth.len() == 16)?;
+    Some((key, Auth::clone_from_slice(&auth)))
+}
+
+/// Who we are, for one service: a JWT.
+fn signed(signer: &SigningKey, aud: &str, contact: &str, exp: u64) -> String {
+    let mut claims = serde_json::json!({"aud": aud, "exp": exp});
+    if !contact.is_empty() {
+        claims["sub"] = contact.into();
+    }
+    let encode = |json: &serde_json::Value| BASE64.encode(json.to_string());
+    let text = format!(
+        "{}.{}",
+        encode(&serde_json::json!({"typ": "JWT", "alg": "ES256"})),
+        encode(&claims)
+    );
+    let signature: Signature = signer.sign(text.as_bytes());
+    format!("{text}.{}", BASE64.encode(signature.to_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_named_services_are_posted_to() {
+        let post = Post::new(&Options {
+            push_services: ["push.example", "*.notify.example", "http://127.0.0.1:9"]
+                .map(Into::into)
+                .into(),
+            ..Options::default()
+        });
+        for (endpoint, expected) in [
+            ("https://push.example/a", true),
+            ("https://sub.push.example/a", false),
+            ("https://a.notify.example/", true),
+            ("https://notify.example/", false),
+            ("https://evilnotify.example/", false),
+            ("http://push.example/a", false),
+            ("https://push.example:8443/a", false),
+            ("https://push.example@10.0.0.1/", false),
+            ("https://me@push.example/", false),
+            ("http://127.0.0.1:9/x", true),
+            ("http://127.0.0.1:80/x", false),
+            ("file:///etc/passwd", false),
+            ("push.example", false),
+        ] {
+            assert_eq!(post.place(endpoint).is_some(), expected, "{endpoint}");
+        }
+    }
+}

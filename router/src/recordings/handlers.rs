@@ -1,0 +1,311 @@
+//! What was recorded of an auction: its list, playlists and files.
+//!
+//! Only files that a manifest names, and that the caller may see, are ever asked of the store: a path can't lead out of a
+//! recording. Files never change, and their digests are their ETags; playlists are asked for again each time.
+
+use super::{
+    Asked, Piece, Recording, Source, across, asked,
+    cache::{now_us, told, unread},
+};
+use crate::{
+    edge::State,
+    http::{
+        AuctionPath, Caller,
+        problem::{EdgeCode, Problem},
+    },
+    orders::receipt::SaleBody,
+};
+use auction::{AuctionId, Id, Reason};
+use axum::{
+    body::Body,
+    extract::{Path, State as FromState},
+    http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use serde::Serialize;
+use std::{ops::Range, sync::Arc};
+use utoipa::ToSchema;
+
+/// All that is seen of a recording, as one file.
+const ALL: &str = "all.mp4";
+/// The moment of a sale, as one file.
+pub(crate) const SALE: &str = "sale.mp4";
+
+pub(crate) fn path(auction: &AuctionId, stream: &str, file: &str) -> String {
+    format!("/api/v1/auctions/{auction}/recordings/{stream}/{file}")
+}
+
+/// The codecs of these pieces.
+pub(crate) fn codecs(recording: &Recording, pieces: &[&Piece]) -> Vec<String> {
+    let mut inits: Vec<usize> = pieces.iter().map(|piece| piece.init).collect();
+    inits.dedup();
+    let known = inits.into_iter().filter_map(|init| recording.inits.get(init));
+    known.map(|init| init.codecs.clone()).collect()
+}
+
+/// Whether browsers play it piece by piece. VP8 in MP4 none does.
+pub(crate) fn hls_plays(recording: &Recording, pieces: &[&Piece]) -> bool {
+    codecs(recording, pieces)
+        .iter()
+        .all(|codecs| !codecs.starts_with("vp08"))
+}
+
+pub(crate) fn length_ms(pieces: &[&Piece]) -> u64 {
+    let there = pieces.iter().filter(|piece| !piece.missing);
+    there.map(|piece| piece.duration_us).sum::<u64>() / 1_000
+}
+
+/// A recording of an auction's stream.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Recording)]
+pub(crate) struct RecordingBody {
+    stream: String,
+    /// The node that recorded it.
+    node: u64,
+    /// `live`: more comes. `whole`: it ended with its stream. `broken_off`: its node ended first.
+    state: &'static str,
+    /// When what is seen of it begins, unix ms.
+    from_ms: u64,
+    duration_ms: u64,
+    bytes: u64,
+    /// Something is missing in it.
+    lossy: bool,
+    /// Its tracks (RFC 6381), once for each time that they changed.
+    codecs: Vec<String>,
+    /// HLS.
+    playlist: String,
+    /// False: browsers don't play the playlist (VP8 in MP4); `file` is for download, and some play it whole.
+    hls: bool,
+    /// The same as one MP4 file; absent where the tracks changed in between.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    file: Option<String>,
+}
+
+/// An auction's recordings.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct RecordingList {
+    items: Vec<RecordingBody>,
+    /// False: other nodes may have others, each its own.
+    shared: bool,
+}
+
+/// What was recorded of an auction, from its opening until shortly after its close; its seller sees all of it.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings", params(("id" = String, Path)),
+    responses((status = 200, body = RecordingList), (status = 404, body = Problem), (status = 503, body = Problem)))]
+pub(crate) async fn list(
+    FromState(state): FromState<Arc<State>>,
+    AuctionPath(auction): AuctionPath,
+    Caller(user): Caller,
+) -> Result<axum::Json<RecordingList>, Problem> {
+    let told = told(&state, &auction, 0).await?;
+    let own = told.is_own(user.as_ref());
+    let seen = told.recordings.iter().map(|one| (one, told.seen(one, own)));
+    let items = seen.filter(|(_, pieces)| !pieces.is_empty()).map(|(one, pieces)| {
+        let there = pieces.iter().filter(|piece| !piece.missing);
+        RecordingBody {
+            stream: one.stream.clone(),
+            node: one.node,
+            state: one.standing(now_us()).word(),
+            from_ms: pieces.first().map_or(0, |piece| piece.start_us / 1_000),
+            duration_ms: length_ms(&pieces),
+            bytes: there.map(|piece| piece.bytes).sum(),
+            lossy: pieces.iter().any(|piece| piece.lossy || piece.missing),
+            codecs: codecs(one, &pieces),
+            playlist: path(&auction, &one.stream, "index.m3u8"),
+            hls: hls_plays(one, &pieces),
+            file: one.joined(&pieces, None).map(|_| path(&auction, &one.stream, ALL)),
+        }
+    });
+    Ok(axum::Json(RecordingList {
+        items: items.collect(),
+        shared: state.ports.recordings.shared(),
+    }))
+}
+
+/// Whether the caller has it already.
+pub(crate) fn has(headers: &HeaderMap, etag: &str) -> bool {
+    let asked = headers.get(header::IF_NONE_MATCH).and_then(|value| value.to_str().ok());
+    asked.is_some_and(|asked| asked.contains(etag))
+}
+
+/// An answer that caches may keep under its tag.
+pub(crate) fn tagged(mut response: Response, etag: &str, cache: &str) -> Response {
+    for (name, value) in [(header::CACHE_CONTROL, cache), (header::ETAG, &format!("\"{etag}\""))] {
+        if let Ok(value) = HeaderValue::from_str(value) {
+            response.headers_mut().insert(name, value);
+        }
+    }
+    response
+}
+
+fn digest(bytes: impl Iterator<Item = u8>) -> String {
+    let bytes: Vec<u8> = bytes.collect();
+    let digest = ring::digest::digest(&ring::digest::SHA256, &bytes);
+    hex::encode(&digest.as_ref()[..12])
+}
+
+fn hls(headers: &HeaderMap, text: String) -> Response {
+    const KIND: [(HeaderName, &str); 1] = [(header::CONTENT_TYPE, "application/vnd.apple.mpegurl")];
+    let etag = digest(text.bytes());
+    let response = if has(headers, &etag) {
+        StatusCode::NOT_MODIFIED.into_response()
+    } else {
+        (KIND, text).into_response()
+    };
+    tagged(response, &etag, "no-cache")
+}
+
+/// The auction and the rest of a path. What can't be an id names no auction.
+fn named(id: &str) -> Result<AuctionId, Problem> {
+    Id::parse(id).ok_or_else(|| Problem::reason(Reason::NotFound))
+}
+
+/// A recording as HLS: it grows while its stream is live.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings/{stream}/index.m3u8",
+    params(("id" = String, Path), ("stream" = String, Path)),
+    responses((status = 200, body = String, content_type = "application/vnd.apple.mpegurl"), (status = 304),
+        (status = 404, body = Problem)))]
+pub(crate) async fn playlist(
+    FromState(state): FromState<Arc<State>>,
+    Path((id, stream)): Path<(String, String)>,
+    Caller(user): Caller,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let told = told(&state, &named(&id)?, 0).await?;
+    let own = told.is_own(user.as_ref());
+    let (one, pieces) = told.one(&stream, own)?;
+    let whole = one.is_over(&pieces, now_us());
+    Ok(hls(&headers, one.playlist(&pieces, whole)))
+}
+
+/// The moment of the sale as HLS.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings/{stream}/sale.m3u8",
+    params(("id" = String, Path), ("stream" = String, Path)),
+    responses((status = 200, body = String, content_type = "application/vnd.apple.mpegurl"), (status = 304),
+        (status = 404, body = Problem)))]
+pub(crate) async fn sale(
+    FromState(state): FromState<Arc<State>>,
+    Path((id, stream)): Path<(String, String)>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let told = told(&state, &named(&id)?, 0).await?;
+    let clip = told.clip().filter(|(one, _)| one.stream == stream);
+    let (one, clip) = clip.ok_or_else(|| Problem::edge(EdgeCode::NoRecording))?;
+    Ok(hls(&headers, one.playlist(&clip.pieces, clip.whole)))
+}
+
+/// A file that a playlist names: fragmented MP4, which never changes. And made of them: `all.mp4` (unless the tracks changed in
+/// between) and `sale.mp4`, which has the receipt of its sale in it: title and comment, the comment as JSON.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings/{stream}/{file}",
+    params(("id" = String, Path), ("stream" = String, Path), ("file" = String, Path)),
+    responses((status = 200, content_type = "video/mp4"), (status = 206, content_type = "video/mp4"), (status = 304),
+        (status = 404, body = Problem), (status = 416, body = Problem)))]
+pub(crate) async fn file(
+    FromState(state): FromState<Arc<State>>,
+    Path((id, stream, name)): Path<(String, String, String)>,
+    Caller(user): Caller,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let auction = named(&id)?;
+    let told = told(&state, &auction, 0).await?;
+    let own = told.is_own(user.as_ref());
+    let (one, pieces) = told.one(&stream, own)?;
+    let (parts, cache) = match name.as_str() {
+        ALL => (one.joined(&pieces, None), "no-cache"),
+        SALE => {
+            let clip = told.clip().filter(|(of, _)| of.stream == stream);
+            // What closed unsold has pictures of its close, but no receipt to tell of.
+            let label = SaleBody::of(&auction, &told).and_then(|sale| sale.label());
+            let parts = clip.and_then(|(_, clip)| one.joined(&clip.pieces, label));
+            (parts, "no-cache")
+        }
+        name if own => (
+            one.part(&pieces, name).map(|part| vec![part]),
+            "private, max-age=31536000, immutable",
+        ),
+        name => (
+            one.part(&pieces, name).map(|part| vec![part]),
+            "public, max-age=31536000, immutable",
+        ),
+    };
+    let parts = parts.ok_or_else(|| Problem::edge(EdgeCode::NoRecording))?;
+    let etag = match parts.as_slice() {
+        [one] => one.sha256.clone(),
+        parts => digest(parts.iter().flat_map(|part| part.sha256.bytes())),
+    };
+    if has(&headers, &etag) {
+        return Ok(tagged(StatusCode::NOT_MODIFIED.into_response(), &etag, cache));
+    }
+    let size = parts.iter().map(|part| part.bytes).sum();
+    let (range, part) = match wanted(&headers, &etag, size) {
+        Asked::Whole => (0..size, false),
+        Asked::Part(part) => (part, true),
+        Asked::None => return Ok(no_such_range(size)),
+    };
+    let body = read(&state, auction, stream, across(&parts, range.clone())).await?;
+    Ok(tagged(sent(body, "video/mp4", size, range, part), &etag, cache))
+}
+
+/// Parts of files and of what was made, one after the other. What fails with the first is a problem, not a broken answer.
+async fn read(
+    state: &Arc<State>,
+    auction: AuctionId,
+    stream: String,
+    parts: Vec<(Source, Range<u64>)>,
+) -> Result<Body, Problem> {
+    let mut parts = parts.into_iter();
+    let Some(first) = parts.next() else {
+        return Ok(Body::empty());
+    };
+    let recordings = state.ports.recordings.clone();
+    let open = move |(source, part): (Source, Range<u64>)| {
+        let (recordings, auction, stream) = (recordings.clone(), auction.clone(), stream.clone());
+        async move {
+            match source {
+                Source::Stored(name) => recordings.file(&auction, &stream, &name, part).await,
+                Source::Made(bytes) => {
+                    let bytes = bytes.slice(part.start as usize..part.end as usize);
+                    Ok(stream::iter([Ok(bytes)]).boxed())
+                }
+            }
+        }
+    };
+    let first = open(first).await.map_err(unread)?;
+    let rest = stream::iter(parts).then(open).map_err(std::io::Error::other);
+    Ok(Body::from_stream(first.chain(rest.try_flatten())))
+}
+
+/// What of a file is wanted: a range only of the very file that the caller has begun.
+pub(crate) fn wanted(headers: &HeaderMap, sha256: &str, size: u64) -> Asked {
+    let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
+    let same = text(header::IF_RANGE).is_none_or(|etag| etag.trim_matches('"') == sha256);
+    asked(text(header::RANGE).filter(|_| same), size)
+}
+
+pub(crate) fn no_such_range(size: u64) -> Response {
+    let mut response = Problem::edge(EdgeCode::NoSuchRange).into_response();
+    if let Ok(range) = HeaderValue::from_str(&format!("bytes */{size}")) {
+        response.headers_mut().insert(header::CONTENT_RANGE, range);
+    }
+    response
+}
+
+/// A file, or a part of it.
+pub(crate) fn sent(body: Body, kind: &'static str, size: u64, range: Range<u64>, part: bool) -> Response {
+    let mut response = Response::new(body);
+    let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
+    headers.insert(header::CONTENT_LENGTH, HeaderValue::from(range.end - range.start));
+    headers.insert(header::ACCEPT_RANGES, HeaderValue::from_static("bytes"));
+    if part {
+        let range = format!("bytes {}-{}/{size}", range.start, range.end - 1);
+        headers.extend(
+            HeaderValue::from_str(&range)
+                .ok()
+                .map(|range| (header::CONTENT_RANGE, range)),
+        );
+        *response.status_mut() = StatusCode::PARTIAL_CONTENT;
+    }
+    response
+}

@@ -1,0 +1,49 @@
+//! A key for an encoder: what a seller pastes into OBS or the like instead of a token that opens all of the seller's rights.
+
+use super::whip_whep::guard;
+use crate::{
+    edge::State,
+    http::{
+        AuctionPath, Signed,
+        problem::{EdgeCode, Problem},
+    },
+    ports::Freshness,
+};
+use auction::phase::Door;
+use axum::extract::State as FromState;
+use serde::Serialize;
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// Where to publish, and with what.
+#[derive(Serialize, ToSchema)]
+#[schema(as = StreamKey)]
+pub(crate) struct StreamKeyBody {
+    /// This node's WHIP address of the auction; any other node's does as well.
+    url: String,
+    /// The bearer token: for publishing to this auction only.
+    token: String,
+    /// Until when it opens a stream, unix ms. A stream that is up goes on.
+    expires_ms: u64,
+}
+
+/// A key to publish to this auction, and for nothing else.
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/stream-key", params(("id" = String, Path)),
+    responses((status = 200, body = StreamKeyBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn make(
+    FromState(state): FromState<Arc<State>>,
+    AuctionPath(auction): AuctionPath,
+    Signed(user): Signed,
+) -> Result<axum::Json<StreamKeyBody>, Problem> {
+    state.limit_command(&user)?;
+    let publish = |view: &_| guard(view, Some(&user), Door::Publish);
+    state.let_in(&auction, Freshness::AtLeast(0), publish).await?;
+    let key = state.tokens.mint_stream_key(&user, &auction);
+    let (token, expires_ms) = key.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
+    tracing::info!(%auction, seller = %user.id, expires_ms, "a stream key was made");
+    let (map, me) = (state.routes.map(), state.ports.map.me());
+    let here = map.nodes.get(&me).map_or("", |node| node.http.trim_end_matches('/'));
+    let url = format!("{here}/whip/{auction}");
+    Ok(axum::Json(StreamKeyBody { url, token, expires_ms }))
+}

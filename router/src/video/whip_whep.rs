@@ -1,0 +1,247 @@
+//! Video's door: WHIP (RFC 9725) and WHEP, handed to this node's SFU through the `Streams` port.
+//!
+//! The guard: only an auction's seller publishes to it, and nobody watches what isn't open. A draft can be published to
+//! (a seller tries the camera first) but watched only by its seller; what is closed takes neither.
+
+use super::ice_session;
+use crate::{
+    auth::{User, wall_ms},
+    edge::{State, reason_of},
+    http::{
+        AuctionPath, Caller, Json, Peer, Publisher,
+        extract::{body, is_type},
+        problem::{EdgeCode, Problem},
+    },
+    ports::{Freshness, MediaAnswer, MediaChoice, PortError},
+};
+use auction::{
+    AuctionId, AuctionView, Reason, Rights,
+    phase::{Door, enter},
+};
+use axum::{
+    extract::{Path, Request, State as FromState},
+    http::{HeaderValue, StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use placement::NodeId;
+use std::{net::IpAddr, sync::Arc};
+
+/// Whether this caller may watch (or publish).
+pub(crate) fn guard(view: &AuctionView, user: Option<&User>, wish: Door) -> Result<(), Problem> {
+    let own = user.is_some_and(|u| u.id == view.definition.seller && u.rights.has(Rights::SELLER));
+    let door = if own { Door::Publish } else { wish };
+    enter(view.phase, door).map_err(Problem::reason)?;
+    if wish == Door::Publish && !own {
+        return Err(Problem::reason(Reason::Auth).because("only the auction's seller publishes"));
+    }
+    Ok(())
+}
+
+/// An offer, whichever way the pictures go: limited, read, guarded, handed to this node's SFU.
+async fn offer(
+    state: &State,
+    auction: &AuctionId,
+    user: Option<&User>,
+    peer: IpAddr,
+    (wish, request): (Door, Request),
+) -> Result<Response, Problem> {
+    state.limit_offer(peer)?;
+    let sdp = text(state, request, "application/sdp").await?;
+    let may = |view: &AuctionView| guard(view, user, wish);
+    let view = state.let_in(auction, Freshness::AtLeast(0), may).await?;
+    let tag = ice_session::tag(&sdp);
+    let streams = &state.ports.streams;
+    let answered = if wish == Door::Publish {
+        streams.publish(auction, sdp).await
+    } else {
+        let origin = view.stream.as_ref().map(|(node, _)| NodeId(*node));
+        streams.watch(auction, origin, sdp).await
+    };
+    let who = user.map_or("anyone", |user| user.id.as_str());
+    let links = state.options.ice_servers.links(who, wall_ms() / 1_000);
+    let mut response = answer(answered.map_err(refused)?, links);
+    response.headers_mut().extend(tag.map(|tag| (header::ETAG, tag)));
+    Ok(response)
+}
+
+/// A body of the right type, not too large, that is text.
+async fn text(state: &State, request: Request, kind: &str) -> Result<String, Problem> {
+    if !is_type(request.headers(), kind) {
+        return Err(Problem::edge(EdgeCode::Unsupported).because(format!("send {kind}")));
+    }
+    let bytes = body(request, state.options.sdp_max).await?;
+    let read = String::from_utf8(bytes.into()).ok().filter(|t| !t.trim().is_empty());
+    read.ok_or_else(|| Problem::edge(EdgeCode::BadRequest).because("the body is no text"))
+}
+
+fn answer(answer: MediaAnswer, links: Vec<String>) -> Response {
+    let location = format!("/media/{}", answer.session);
+    let headers = [
+        (header::LOCATION, location),
+        (header::CONTENT_TYPE, "application/sdp".to_owned()),
+    ];
+    let mut response = (StatusCode::CREATED, headers, answer.sdp).into_response();
+    for link in links {
+        if let Ok(mut link) = HeaderValue::try_from(link) {
+            // It has a password in it.
+            link.set_sensitive(true);
+            response.headers_mut().append(header::LINK, link);
+        }
+    }
+    response
+}
+
+fn refused(error: PortError) -> Problem {
+    match error {
+        PortError::NotFound => Problem::reason(Reason::NotFound),
+        PortError::Refused(why) => {
+            // The media plane says its code first.
+            let code = why.split_once(": ").map_or(why.as_str(), |(code, _)| code);
+            match (reason_of(code), EdgeCode::of_media(code)) {
+                (Some(reason), _) => Problem::reason(reason),
+                (None, Some(code)) => Problem {
+                    retry_after_s: (code == EdgeCode::Busy).then_some(1),
+                    ..Problem::edge(code).because(why)
+                },
+                (None, None) => Problem::edge(EdgeCode::BadRequest).because(why),
+            }
+        }
+        PortError::Unreachable(_) | PortError::NotLeader { .. } => Problem {
+            retry_after_s: Some(1),
+            ..Problem::edge(EdgeCode::Unavailable)
+        },
+    }
+}
+
+/// A seller's stream (WHIP).
+#[utoipa::path(post, path = "/whip/{id}", params(("id" = String, Path)),
+    request_body(content = String, content_type = "application/sdp"),
+    responses((status = 201, body = String, content_type = "application/sdp"), (status = 401, body = Problem),
+        (status = 403, body = Problem), (status = 415, body = Problem)))]
+pub(crate) async fn publish(
+    FromState(state): FromState<Arc<State>>,
+    AuctionPath(auction): AuctionPath,
+    Publisher(user): Publisher,
+    Peer(peer): Peer,
+    request: Request,
+) -> Result<Response, Problem> {
+    offer(&state, &auction, Some(&user), peer, (Door::Publish, request)).await
+}
+
+/// A viewer (WHEP).
+#[utoipa::path(post, path = "/whep/{id}", params(("id" = String, Path)),
+    request_body(content = String, content_type = "application/sdp"),
+    responses((status = 201, body = String, content_type = "application/sdp"), (status = 409, body = Problem),
+        (status = 415, body = Problem)))]
+pub(crate) async fn watch(
+    FromState(state): FromState<Arc<State>>,
+    AuctionPath(auction): AuctionPath,
+    Caller(user): Caller,
+    Peer(peer): Peer,
+    request: Request,
+) -> Result<Response, Problem> {
+    offer(&state, &auction, user.as_ref(), peer, (Door::Watch, request)).await
+}
+
+/// A session's id is its capability; one that can't be is unknown.
+fn session(text: &str) -> Result<&str, Problem> {
+    let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'_' || b == b'-';
+    let fits = (1..=128).contains(&text.len()) && text.bytes().all(plain);
+    if fits {
+        Ok(text)
+    } else {
+        Err(Problem::reason(Reason::NotFound))
+    }
+}
+
+/// Trickled candidates or an ICE restart, for the ICE session that `If-Match` names.
+#[utoipa::path(patch, path = "/media/{session}", params(("session" = String, Path), ("If-Match" = String, Header)),
+    request_body(content = String, content_type = "application/trickle-ice-sdpfrag"),
+    responses((status = 200, body = String), (status = 204), (status = 404, body = Problem), (status = 412, body = Problem),
+        (status = 428, body = Problem)))]
+pub(crate) async fn patch(
+    FromState(state): FromState<Arc<State>>,
+    Path(id): Path<String>,
+    request: Request,
+) -> Result<Response, Problem> {
+    const KIND: &str = "application/trickle-ice-sdpfrag";
+    let condition = request.headers().get(header::IF_MATCH).cloned();
+    let mut fragment = text(&state, request, KIND).await?;
+    let (session, streams) = (session(&id)?, &state.ports.streams);
+    if let Some(name) = ice_session::asked(condition.as_ref())? {
+        match streams.patch(session, ice_session::question(&name)).await {
+            Ok(_) => fragment = ice_session::without_restart(fragment, &name),
+            Err(PortError::Refused(_)) => return Err(ice_session::over()),
+            Err(error) => return Err(refused(error)),
+        }
+    }
+    let tag = ice_session::tag(&fragment);
+    let Some(answer) = streams.patch(session, fragment).await.map_err(refused)? else {
+        return Ok(StatusCode::NO_CONTENT.into_response());
+    };
+    let mut response = ([(header::CONTENT_TYPE, KIND)], answer).into_response();
+    response.headers_mut().extend(tag.map(|tag| (header::ETAG, tag)));
+    Ok(response)
+}
+
+/// What a viewer would have at most of a picture that comes in several sizes; one of the two, or neither: the best that gets through.
+#[derive(serde::Deserialize, utoipa::ToSchema)]
+pub(crate) struct LayerChoice {
+    /// Rows that the viewer shows, in its screen's own pixels: the smallest picture that has as many.
+    #[schema(maximum = 65_535)]
+    rows: Option<u16>,
+    /// A size by its seller's name for it (RID). Not together with `rows`.
+    name: Option<String>,
+}
+
+/// A viewer's choice among the sizes of a picture. It goes to the session's own node, as the session does; a page's socket may be at
+/// another.
+#[utoipa::path(put, path = "/media/{session}/layer", params(("session" = String, Path)), request_body = LayerChoice,
+    responses((status = 204), (status = 400, body = Problem), (status = 404, body = Problem)))]
+pub(crate) async fn choose(
+    FromState(state): FromState<Arc<State>>,
+    Path(id): Path<String>,
+    Json(wish): Json<LayerChoice>,
+) -> Result<StatusCode, Problem> {
+    let choice = match (wish.rows, wish.name) {
+        (None, None) => MediaChoice::Best,
+        (Some(rows), None) => MediaChoice::Rows(rows),
+        (None, Some(name)) => MediaChoice::Layer(name),
+        (Some(_), Some(_)) => return Err(Problem::edge(EdgeCode::BadRequest).because("rows or name, not both")),
+    };
+    let streams = &state.ports.streams;
+    streams.choose(session(&id)?, choice).await.map_err(refused)?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// The end of a session.
+#[utoipa::path(delete, path = "/media/{session}", params(("session" = String, Path)),
+    responses((status = 200), (status = 404, body = Problem)))]
+pub(crate) async fn end(
+    FromState(state): FromState<Arc<State>>,
+    Path(id): Path<String>,
+) -> Result<StatusCode, Problem> {
+    state.ports.streams.end(session(&id)?).await.map_err(refused)?;
+    Ok(StatusCode::OK)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_node_says_so_and_a_page_asks_another() {
+        // what the media plane says | status, code
+        let table = [
+            ("busy: this node is full: viewers", 503, "busy"),
+            ("unavailable: media is unavailable: it stops", 503, "unavailable"),
+            ("too_large: the SDP is longer than 9 bytes", 413, "too_large"),
+            ("bad_request: the SDP can't be used: no ICE", 400, "bad_request"),
+            ("not an offer", 400, "bad_request"),
+        ];
+        for (why, status, code) in table {
+            let problem = refused(PortError::Refused(why.into()));
+            assert_eq!((problem.status, problem.code), (status, code), "{why}");
+        }
+    }
+}
