@@ -1,6 +1,6 @@
-//! The objects of `docs/openapi.json` as JSON, and the way from domain types to them.
+//! JSON types of the public API (`docs/openapi.json`) and their conversions from domain types.
 //!
-//! The core's types derive no serde on purpose: what a client sees is decided here, and here only.
+//! The domain types deliberately do not derive serde, so that a change to them cannot alter the wire format.
 
 use crate::ports::ChatLine;
 use auction::{
@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, de};
 use std::fmt;
 use utoipa::ToSchema;
 
-/// How an auction ended.
+/// The API name of an outcome.
 pub(crate) fn outcome_word(outcome: Outcome) -> &'static str {
     match outcome {
         Outcome::Sold => "sold",
@@ -21,7 +21,7 @@ pub(crate) fn outcome_word(outcome: Outcome) -> &'static str {
     }
 }
 
-/// Amounts: an integer that is not negative. Above the largest that is handled it is `TooBig`, which has its own code.
+/// A non-negative integer amount. A value above the supported maximum parses as `TooBig`, which has its own error code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ToSchema)]
 pub(crate) enum Amount {
     Is(Money),
@@ -39,14 +39,14 @@ impl<'de> Deserialize<'de> for Amount {
             fn visit_u64<E: de::Error>(self, n: u64) -> Result<Amount, E> {
                 Ok(if n <= MONEY_MAX { Amount::Is(n) } else { Amount::TooBig })
             }
-            /// Integers beyond 64 bits come here too, and `5.0`, which is an integer in JSON.
+            /// Receives integers beyond 64 bits and numbers such as `5.0`, which JSON treats as integers.
             fn visit_f64<E: de::Error>(self, n: f64) -> Result<Amount, E> {
                 if n.fract() != 0.0 || n.is_sign_negative() {
                     Err(E::invalid_value(de::Unexpected::Float(n), &self))
                 } else if n > MONEY_MAX as f64 {
                     Ok(Amount::TooBig)
                 } else {
-                    Ok(Amount::Is(n as Money)) // below 2^53: exact
+                    Ok(Amount::Is(n as Money)) // Exact, because it is below 2^53.
                 }
             }
         }
@@ -54,7 +54,7 @@ impl<'de> Deserialize<'de> for Amount {
     }
 }
 
-/// Cut in proportion to the raise.
+/// Rush rule: each bid shortens the countdown in proportion to its raise.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct RushBody {
     #[schema(maximum = 900_000)]
@@ -65,34 +65,34 @@ pub(crate) struct RushBody {
     pub(crate) floor_ms: u64,
 }
 
-/// Extend when a bid comes close to the end.
+/// Soft-close rule: a bid near the deadline extends the auction.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct SoftCloseBody {
     #[schema(minimum = 1_000, maximum = 3_600_000)]
     pub(crate) window_ms: u64,
-    /// `window_ms` at least.
+    /// At least `window_ms`.
     #[schema(minimum = 1_000, maximum = 3_600_000)]
     pub(crate) reset_to_ms: u64,
     #[schema(minimum = 1, maximum = 10_000)]
     pub(crate) extensions_max: u32,
 }
 
-/// A reserve, opened after the close.
+/// The reserve price, revealed after the close.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub(crate) struct ReserveBody {
     pub(crate) amount: u64,
-    /// 64 hex digits: with the amount they make the seal of the `open` event.
+    /// 64 hex digits. Salt and amount reproduce the commitment (`seal`) in the `open` event.
     pub(crate) salt: String,
 }
 
-/// The seller's stream.
+/// The seller's live video stream.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub(crate) struct StreamBody {
     pub(crate) node: u64,
     pub(crate) id: String,
 }
 
-/// An auction, one version of it.
+/// One version of an auction.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = Auction)]
 pub(crate) struct AuctionBody {
@@ -111,20 +111,20 @@ pub(crate) struct AuctionBody {
     pub(crate) soft_close: Option<SoftCloseBody>,
     pub(crate) guests: bool,
     pub(crate) pause_without_stream: bool,
-    /// Whoever names as much has the item at once, at this price.
+    /// A bid of at least this amount wins immediately, at this price.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) buy_now: Option<u64>,
-    /// Only whom the seller has let in may bid.
+    /// Only bidders approved by the seller may bid.
     pub(crate) approval: bool,
-    /// An earlier auction of the same item, which this one repeats.
+    /// The earlier auction that this one relists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) again_of: Option<String>,
-    /// The rules by which it is judged.
+    /// Version of the auction rules that apply.
     pub(crate) rules: u32,
     pub(crate) phase: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) outcome: Option<&'static str>,
-    /// Why it was called off, in the words of whoever did it.
+    /// The reason given for the cancellation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cancel_reason: Option<String>,
     pub(crate) seq: u64,
@@ -143,7 +143,7 @@ pub(crate) struct AuctionBody {
     pub(crate) left_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) start_at_ms: Option<u64>,
-    /// Paused by an operator: only operators resume it.
+    /// Paused by an operator. Only an operator can resume it.
     pub(crate) frozen: bool,
     pub(crate) ct: u64,
     pub(crate) h: String,
@@ -155,7 +155,7 @@ pub(crate) struct AuctionBody {
 }
 
 impl AuctionBody {
-    /// The view as it is shown; `now` is the shard's clock at this edge.
+    /// `now` is this edge's estimate of the shard's clock.
     pub(crate) fn of(view: &AuctionView, shard: u32, now: Option<Stamp>) -> AuctionBody {
         let Definition {
             seller,
@@ -222,7 +222,7 @@ impl AuctionBody {
     }
 }
 
-/// One accepted change.
+/// An entry in an auction's event log.
 #[derive(Clone, Debug, Default, Serialize, ToSchema)]
 #[schema(as = Event)]
 pub(crate) struct EventBody {
@@ -311,7 +311,7 @@ impl From<&Event> for EventBody {
     }
 }
 
-/// The final answer to a command.
+/// The final result of a command.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = Verdict)]
 pub(crate) struct VerdictBody {
@@ -349,7 +349,7 @@ impl From<&Verdict> for VerdictBody {
     }
 }
 
-/// A line of chat.
+/// A chat message.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = Chat)]
 pub(crate) struct ChatBody {
@@ -359,40 +359,40 @@ pub(crate) struct ChatBody {
     pub(crate) name: String,
     pub(crate) id: String,
     pub(crate) text: String,
-    /// Whoever keeps order says it to all.
+    /// The message is a moderator's announcement.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) loud: bool,
 }
 
-/// The rules of a room's chat, as everybody sees them.
+/// The moderation settings of an auction's chat.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = House)]
 pub(crate) struct HouseBody {
-    /// Seconds between two lines of one person; 0: as they like.
+    /// Slow mode: minimum seconds between two messages of one user. 0 disables it.
     pub(crate) slow_s: u32,
-    /// Who keeps order beside the seller.
+    /// The chat's moderators, besides the seller.
     pub(crate) hosts: Vec<String>,
-    /// Stands above the chat; empty: nothing.
+    /// The pinned message, or an empty string.
     pub(crate) pinned: String,
-    /// Words that aren't taken: only who keeps order is told.
+    /// Banned words. Sent to moderators only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) words: Option<Vec<String>>,
-    /// Who may write nothing now: only who keeps order is told.
+    /// Muted users. Sent to moderators only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) quiet: Option<Vec<SilencedBody>>,
 }
 
-/// Somebody who may write nothing for a while.
+/// A muted user.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = Silenced)]
 pub(crate) struct SilencedBody {
     pub(crate) who: String,
-    /// Unix ms.
+    /// End of the mute, in Unix milliseconds.
     pub(crate) until_ms: u64,
 }
 
 impl HouseBody {
-    /// For who keeps order; by wall time.
+    /// The moderators' view, which includes banned words and the mutes still active at wall time `now_ms`.
     pub(crate) fn whole(house: &House, now_ms: u64) -> HouseBody {
         let quiet = house.quiet.iter().filter(|(_, until_ms)| **until_ms > now_ms);
         let quiet = quiet.map(|(who, until_ms)| SilencedBody {
@@ -433,10 +433,10 @@ impl From<&ChatLine> for ChatBody {
     }
 }
 
-/// What can be felt, in the order of `ports::Felt`.
+/// Reaction names, in the order of [`crate::ports::Felt`].
 pub(crate) const FEELINGS: [&str; 4] = ["heart", "clap", "fire", "wow"];
 
-/// What the server says on a WebSocket.
+/// A WebSocket frame sent by the server.
 #[derive(Serialize, ToSchema)]
 #[serde(tag = "t", rename_all = "lowercase")]
 #[schema(as = ServerFrame)]
@@ -447,9 +447,9 @@ pub(crate) enum Say<'a> {
         #[serde(skip_serializing_if = "Option::is_none")]
         user: Option<UserBody>,
         s: f64,
-        /// Where else this cluster can be reached, should this edge go.
+        /// Base URLs of the other nodes, for failover.
         edges: Vec<String>,
-        /// What it understands beyond what every edge does.
+        /// Optional client frames that this edge supports.
         hears: &'static [&'static str],
     },
     Snap {
@@ -503,13 +503,13 @@ pub(crate) enum Say<'a> {
         a: &'a str,
         chat: ChatBody,
     },
-    /// A line of chat was taken back.
+    /// A chat message was deleted.
     Gone {
         a: &'a str,
         chat_epoch: u64,
         cseq: u64,
     },
-    /// The rules of a room's chat.
+    /// The chat's moderation settings.
     House {
         a: &'a str,
         house: HouseBody,
@@ -517,14 +517,14 @@ pub(crate) enum Say<'a> {
     Counts {
         a: &'a str,
         viewers: u64,
-        /// People who came so far, an estimate.
+        /// Estimated number of unique viewers so far.
         #[serde(skip_serializing_if = "Option::is_none")]
         came: Option<u64>,
-        /// Whether a hidden reserve is met; only while there is one.
+        /// Whether the hidden reserve is met. Absent if there is no reserve.
         #[serde(skip_serializing_if = "Option::is_none")]
         reserve_met: Option<bool>,
     },
-    /// What all viewers felt so far.
+    /// Reaction totals across all viewers.
     Felt {
         a: &'a str,
         heart: u64,
@@ -532,7 +532,7 @@ pub(crate) enum Say<'a> {
         fire: u64,
         wow: u64,
     },
-    /// What people with accounts are called, by id.
+    /// Display names of registered users, by id.
     Names {
         a: &'a str,
         names: std::collections::BTreeMap<&'a str, &'a str>,
@@ -556,18 +556,18 @@ pub(crate) enum Say<'a> {
     },
 }
 
-/// What a viewer's RTP times stand for.
+/// Maps a viewer's RTP timestamps to capture time.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = Capture)]
 pub(crate) struct CaptureBody {
-    /// The RTP time of a picture that is captured at `s`.
+    /// RTP timestamp of a frame captured at `s`.
     pub(crate) rtp: u32,
     pub(crate) rate: u32,
     pub(crate) s: f64,
     pub(crate) legs_ms: Vec<f64>,
 }
 
-/// Who a socket or a token speaks for.
+/// The authenticated user.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = User)]
 pub(crate) struct UserBody {

@@ -1,4 +1,4 @@
-//! The edge as a whole: made of options and ports, gives an `axum::Router`, drains when told.
+//! [`Edge`], the crate's entry point, and the state that all of its handlers and WebSocket sessions share.
 
 use crate::{
     accounts::{
@@ -44,17 +44,17 @@ use tokio::{sync::watch, time};
 use tracing::Instrument;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
-/// The first cluster version whose builds all know of items that are bought at once and of bidders who are let in.
+/// The first cluster version in which every node supports buy-now and bidder approval.
 const BIDDERS_SINCE: u32 = 4;
 
-/// What operators of several nodes hear who named no common place for pictures and films.
+/// Warning for a multi-node cluster without a shared store for item media.
 const APART: &str =
     "each node keeps pictures and films for itself (items.store): when it dies they wait for it, or are lost";
 
-/// Who goes on air waits so long at most for a word of their account.
+/// How long a publisher waits for the account check.
 const ACCOUNT: Duration = Duration::from_secs(1);
 
-/// What is private is for its seller and operators; what was deleted for nobody.
+/// Authorizes a read. A private auction is visible to its seller and operators only, a deleted one to nobody.
 pub(crate) fn may_see(view: &AuctionView, user: Option<(&Id, Rights)>) -> Result<(), Problem> {
     if view.definition.is_deleted() {
         return Err(Problem::reason(Reason::NotFound));
@@ -66,7 +66,7 @@ pub(crate) fn may_see(view: &AuctionView, user: Option<(&Id, Rights)>) -> Result
     Ok(())
 }
 
-/// A maximum, under a salt of its own, so that its published seal gives nothing away (`auction::bound`).
+/// Builds a maximum (proxy) bid. The random salt keeps its published commitment from revealing the amount.
 pub(crate) fn max_bid(maximum: Money) -> Action {
     Action::MaxBid {
         maximum,
@@ -74,54 +74,54 @@ pub(crate) fn max_bid(maximum: Money) -> Action {
     }
 }
 
-/// What the edge is wired to.
+/// The edge's dependencies.
 #[derive(Clone)]
 pub struct Ports {
-    /// The shards.
+    /// Replicated auction and account state.
     pub shards: Arc<dyn Shards>,
     /// The cluster map.
     pub map: Arc<dyn ClusterMapSource>,
-    /// Chat at the leaders.
+    /// Chat, sequenced by shard leaders.
     pub chats: Arc<dyn Chats>,
-    /// Video at this node.
+    /// This node's SFU.
     pub streams: Arc<dyn Streams>,
-    /// What was recorded.
+    /// Stored recordings.
     pub recordings: Arc<dyn Recordings>,
-    /// The operator's view.
+    /// Cluster administration.
     pub admin: Arc<dyn Admin>,
-    /// Who keeps buyers' money.
+    /// The payment provider.
     pub payments: Arc<dyn Payments>,
-    /// What edges tell each other in passing.
+    /// Best-effort state shared between edges.
     pub commons: Commons,
-    /// What is over. None: nothing is searched.
+    /// The archive of past auctions. `None` disables search and history.
     pub archive: Option<archive::Archive>,
-    /// The way of notes there: what was done by people in office.
+    /// Write queue of the archive, for audit entries.
     pub journal: archive::Journal,
-    /// Items' pictures and films. None: this node takes and shows none.
+    /// Store for item images and videos. `None` disables uploads and downloads on this node.
     pub goods: Option<goods::Store>,
 }
 
-/// A merged list of auctions, shared by all who ask within a moment.
+/// The auctions of all shards that are not closed, cached for `list_cache_ms`.
 #[derive(Clone)]
 pub(crate) struct Listed {
     pub(crate) at: Instant,
     pub(crate) views: Arc<Vec<AuctionView>>,
-    /// Shards that gave no answer.
+    /// Shards that did not respond.
     pub(crate) missing: Arc<Vec<u32>>,
 }
 
-/// A page of auctions that are over, shared in the same way.
+/// A page of closed auctions, cached for `list_cache_ms`.
 #[derive(Clone)]
 pub(crate) struct Over {
-    /// In order of id; without a view where it could not be read.
+    /// Sorted by id. The view is `None` if it could not be read.
     pub(crate) found: Arc<Vec<(AuctionId, Option<AuctionView>)>>,
-    /// There are others after these.
+    /// More auctions follow this page.
     pub(crate) more: bool,
-    /// Shards that didn't say what they have.
+    /// Shards that did not respond.
     pub(crate) missing: Arc<Vec<u32>>,
 }
 
-/// What every handler and socket shares.
+/// State shared by all handlers and WebSocket sessions.
 pub(crate) struct State {
     pub(crate) options: Options,
     pub(crate) ports: Ports,
@@ -129,48 +129,45 @@ pub(crate) struct State {
     pub(crate) rooms: Rooms,
     pub(crate) tokens: Tokens,
     pub(crate) seals: Seals,
-    /// The way to people who are away.
     pub(crate) post: Post,
     pub(crate) names: Names,
-    /// Which auctions people's accounts were told of.
+    /// Pending and recent updates to users' auction indexes.
     pub(crate) said: Said,
-    /// Who vouches for people.
+    /// Identity providers.
     pub(crate) providers: Vec<login::Known>,
     pub(crate) draining: watch::Sender<bool>,
     pub(crate) sockets: AtomicUsize,
-    /// How many of them each address has that has limits at all.
+    /// Open WebSockets per rate-limited address.
     pub(crate) address_sockets: Mutex<HashMap<IpAddr, usize>>,
-    /// One gatherer at a time; the others wait for its list.
+    /// Locked during a refresh, so that concurrent requests share its result.
     pub(crate) listed: tokio::sync::Mutex<Option<Listed>>,
-    /// Pages of those that are over: after which id, and how many.
+    /// Keyed by cursor and page size.
     pub(crate) over: Shared<(Option<Id>, usize), Over>,
-    /// Pages that are gathered at once.
+    /// Limits concurrent page reads.
     pub(crate) gatherings: tokio::sync::Semaphore,
-    /// What was looked for.
+    /// Cached search results.
     pub(crate) searches: Searches,
-    /// What is live and to come, as searches want it.
+    /// Live and scheduled auctions, in the form that search needs.
     pub(crate) passing: Passing,
-    /// Searches that find little and look long: one at a time.
+    /// Admits one long search scan at a time.
     pub(crate) scans: tokio::sync::Semaphore,
-    /// What is shown of auctions that are over and lie at other nodes only.
+    /// Cached JSON of closed auctions that only other nodes store.
     pub(crate) bodies: Mutex<HashMap<String, String>>,
-    /// Orders whose money didn't move at the last try.
+    /// Number of orders whose last payout or refund attempt failed.
     pub(crate) uncleared: AtomicUsize,
     pub(crate) limits: Limits,
     pub(crate) commons: Commons,
-    /// Images that are taken in: one at a time.
+    /// Admits one restore upload at a time.
     pub(crate) images: tokio::sync::Semaphore,
-    /// What was recorded of auctions, for whoever asks within a moment.
     pub(crate) recorded: Recorded,
-    /// Whom this edge needs now and then, and who gave no answer when it was asked last.
+    /// Warnings from the latest dependency probe.
     pub(crate) missed: Mutex<Vec<String>>,
-    /// What leaves for each shard.
     gates: Gates,
     started: Instant,
 }
 
 impl State {
-    /// The edge's own clock, ms since it began: what clients estimate their offset to.
+    /// Milliseconds since this edge started. Clients estimate their clock offset against it.
     pub(crate) fn monotonic_ms(&self) -> f64 {
         self.started.elapsed().as_micros() as f64 / 1_000.0
     }
@@ -190,8 +187,8 @@ impl State {
             .collect()
     }
 
-    /// An auction, if `may` lets its caller in. Any replica that is fresh enough can let somebody in; only the leader turns
-    /// somebody away, since a replica may not have heard yet that the auction opened.
+    /// Reads an auction and checks it with `may`. Any sufficiently fresh replica can grant access. A denial is
+    /// confirmed at the leader, because a replica may not know yet that the auction has opened.
     pub(crate) async fn let_in(
         &self,
         auction: &AuctionId,
@@ -229,8 +226,8 @@ impl State {
         self.limit_address("offer", &self.limits.offers, peer)
     }
 
-    /// Looking at much at once costs something. Who has an account does it as themselves, everybody else as their
-    /// address: a guest may be somebody new each time.
+    /// Rate-limits expensive reads: per account for registered users, otherwise per address, because anyone can get a
+    /// new guest id.
     pub(crate) fn limit_read(&self, peer: IpAddr, user: Option<&User>) -> Result<(), Problem> {
         match user.filter(|user| is_member(&user.id)) {
             Some(user) => self.limit_command(user),
@@ -245,20 +242,20 @@ impl State {
         }
     }
 
-    /// What limits know an address by. `None`: it has none.
+    /// The key under which an address is rate-limited, or `None` if it is exempt.
     pub(crate) fn household(&self, peer: IpAddr) -> Option<IpAddr> {
         let peer = peer.to_canonical();
         if self.options.loopback_unlimited && peer.is_loopback() {
             return None;
         }
-        // One household of IPv6 is a /64.
+        // An IPv6 subscriber usually controls a whole /64.
         Some(match peer {
             IpAddr::V6(v6) => IpAddr::V6((u128::from(v6) >> 64 << 64).into()),
             v4 => v4,
         })
     }
 
-    /// A bid, whichever way it came; the root (or, with `parent`, the continuation) of its trace.
+    /// Submits a bid from HTTP or a WebSocket. Starts a trace, or continues `parent`.
     pub(crate) async fn bid(
         self: &Arc<Self>,
         command: Command,
@@ -266,7 +263,7 @@ impl State {
     ) -> Result<Verdict, Problem> {
         let span = tracing::info_span!("edge.bid", auction = %command.auction, outcome = tracing::field::Empty);
         if let Some(parent) = parent {
-            // Fails only where no tracing layer is installed: then there is no trace to continue.
+            // Fails only if no tracing layer is installed, and then there is no trace to continue.
             let _ = span.set_parent(parent);
         }
         let begun = Instant::now();
@@ -287,14 +284,15 @@ impl State {
         verdict
     }
 
-    /// A bid's verdict, if this node knows it without asking anyone: most of a crowd's bids are too low when they arrive.
+    /// Returns a bid's verdict if the local replica already determines it. Under load, most bids are too low on
+    /// arrival.
     pub(crate) fn settled(self: &Arc<Self>, command: &Command) -> Option<Verdict> {
         let begun = Instant::now();
         let shard = self.routes.shard_of(&command.auction);
         let verdict = self.ports.shards.settled(shard, command)?;
         let outcome = verdict.outcome.map_or_else(|reason| reason.code(), |()| "accepted");
         if verdict.outcome.is_ok() {
-            // Sent again: the edge that had it first may have died before it could say so.
+            // This is a retry. The edge that took the first attempt may have died before it updated the index.
             self.tie(&command.actor.id, &command.auction, people::Ties::BIDS);
         }
         metrics::bid(outcome, begun.elapsed());
@@ -302,7 +300,7 @@ impl State {
         Some(verdict)
     }
 
-    /// A place among the bids under way to a shard; see `gate`.
+    /// Waits for a permit to send a bid to the auction's shard. See [`crate::routing::admission`].
     async fn pass(&self, auction: &AuctionId) -> Result<Place, Problem> {
         let shard = self.routes.shard_of(auction);
         let credit = match self.ports.shards.drains(shard) {
@@ -316,8 +314,8 @@ impl State {
         })
     }
 
-    /// When a command's id was first sent, on its shard's clock: as its sender says, but not later than now; where they say
-    /// nothing, now. `None`: nobody knows (a clock that isn't heard may be anywhere by now).
+    /// The shard time at which a command's id was first sent: the client's value capped at the current time, or the
+    /// current time if the client gave none. A stalled clock estimate is ignored, because it may be arbitrarily wrong.
     fn first_sent(&self, command: &Command) -> Option<Stamp> {
         let clock = self.ports.shards.clock(self.routes.shard_of(&command.auction));
         let now = clock.filter(|clock| !clock.held).map(|clock| clock.now);
@@ -327,14 +325,14 @@ impl State {
         }
     }
 
-    /// A command, until there is a verdict.
+    /// Submits a command and retries until it has a verdict.
     pub(crate) async fn submit(self: &Arc<Self>, mut command: Command) -> Result<Verdict, Problem> {
-        // Older builds would overlook it, or stop at it.
+        // Older nodes would ignore the new fields or halt on the entry.
         if command.action.since() >= terms::SINCE && self.routes.map().cluster_version() < BIDDERS_SINCE {
             let problem = Problem::edge(EdgeCode::Unavailable);
             return Err(problem.because("it waits for the cluster's upgrade to version 4"));
         }
-        // Once, for all askings of it: a copy that is held up somewhere must not come back as new.
+        // Set once for all retries, so that a delayed duplicate cannot pass as a new command.
         command.first_sent = self.first_sent(&command);
         let _place = match command.action {
             Action::Bid { .. } | Action::MaxBid { .. } => Some(self.pass(&command.auction).await?),
@@ -348,14 +346,14 @@ impl State {
         Ok(verdict)
     }
 
-    /// Where people reach this node.
+    /// This node's base URL.
     pub(crate) fn here(&self) -> String {
         let (map, me) = (self.routes.map(), self.ports.map.me());
         let own = map.nodes.get(&me).map_or("", |node| node.http.as_str());
         own.trim_end_matches('/').to_owned()
     }
 
-    /// Where people reach this cluster: what providers send them back to.
+    /// The cluster's public base URL, used in OAuth redirect URIs.
     pub(crate) fn public_url(&self) -> String {
         match self.options.public_url.trim_end_matches('/') {
             "" => self.here(),
@@ -363,7 +361,7 @@ impl State {
         }
     }
 
-    /// Whether pages of an origin may open a socket that came to `host`. (Whoever is no browser says no origin.)
+    /// Whether pages from `origin` may open a WebSocket to `host`. Clients other than browsers send no origin.
     pub(crate) fn welcomes(&self, origin: &str, host: Option<&str>) -> bool {
         let (named, map) = (&self.options.origins, self.routes.map());
         let is = |url: &str| url.trim_end_matches('/') == origin;
@@ -375,14 +373,14 @@ impl State {
             .map_or(place, |(name, port)| if port.ends_with(']') { place } else { name });
         let mut nodes = map.nodes.values();
         host == Some(place)
-            // The own machine of whoever looks: a demo, or somebody who writes a page.
+            // The user's own machine: a demo or a development server.
             || ["localhost", "127.0.0.1", "[::1]"].contains(&name)
             || named.iter().any(|url| url == "*" || is(url))
             || is(&self.public_url())
             || nodes.any(|node| is(&node.http))
     }
 
-    /// What is asked of an account, of the leader of its shard.
+    /// Runs an account command or query at the leader of the account's shard.
     pub(crate) async fn person(&self, person: &Id, wish: people::Wish) -> Result<Arc<people::Person>, Problem> {
         let (shard, shards) = (self.routes.shard_of(person), &self.ports.shards);
         let told = self.routes.at_leader(shard, |node| {
@@ -402,7 +400,7 @@ impl State {
         })
     }
 
-    /// What somebody with an account may now: by the account, and as an operator whom the configuration names.
+    /// An account's stored rights, plus the operator role if the configuration grants it.
     pub(crate) fn rights_of(&self, person: &people::Person) -> Rights {
         let rights = person.rights;
         if self.options.operators.contains(&person.id) {
@@ -412,8 +410,8 @@ impl State {
         }
     }
 
-    /// Refuses somebody who was shut out, or may no longer sell, since they got what they show: a stream key outlives tokens. Where
-    /// their account can't be asked, a show goes on.
+    /// Rejects a seller who was banned or lost the seller role. Needed because a stream key outlives access tokens.
+    /// Fails open if the account is unreachable, so that an outage does not stop a broadcast.
     pub(crate) async fn may_still_sell(&self, person: &Id) -> Result<(), Problem> {
         if !is_member(person) {
             return Ok(());
@@ -426,7 +424,7 @@ impl State {
         }
     }
 
-    /// Whoever holds a token of this person's has none from now on: here at once, and within a second wherever edges hear of each other.
+    /// Revokes all of a user's access tokens: immediately on this edge, and within a second on edges that share Redis.
     pub(crate) fn deny(&self, person: &Id) {
         let until_ms = wall_ms() + self.options.access_ms;
         self.tokens.deny(person, until_ms);
@@ -434,14 +432,14 @@ impl State {
         tokio::spawn(async move { commons.deny(&[(person, until_ms)]).await });
     }
 
-    /// Writes down what somebody in office did.
+    /// Appends a staff action to the audit log.
     pub(crate) fn deed(&self, who: &User, what: &str, why: Option<&str>) {
         self.ports
             .journal
             .note(records::deed(wall_ms(), who.id.as_str(), what, why));
     }
 
-    /// A chat line, said at the leader.
+    /// Sends a chat message to the shard leader for sequencing.
     pub(crate) async fn chat(&self, auction: &AuctionId, line: ChatLine) -> Result<ChatLine, Problem> {
         limited("chat", self.limits.chats.lock().take(&line.from, self.now_ms()))?;
         let shard = self.routes.shard_of(auction);
@@ -450,7 +448,7 @@ impl State {
             let line = line.clone();
             async move {
                 match chats.say(node, auction, line).await {
-                    // A refusal with a code is an answer, not a failure to get one.
+                    // A rejection with a known code is final and must not be retried.
                     Err(PortError::Refused(code)) => match (reason_of(&code), EdgeCode::of_chat(&code)) {
                         (Some(reason), _) => Ok(Err(Problem::reason(reason))),
                         (None, Some(own)) => Ok(Err(Problem::edge(own))),
@@ -464,13 +462,13 @@ impl State {
     }
 }
 
-/// The reason that a port named by its code.
+/// Parses a reason code returned by a port.
 pub(crate) fn reason_of(code: &str) -> Option<Reason> {
     Reason::ALL.iter().copied().find(|r| r.code() == code)
 }
 
 tokio::task_local! {
-    /// What is left of the limit that a call over HTTP came under, for its headers.
+    /// The remaining quota of the current HTTP request, for its `RateLimit` headers.
     pub(crate) static RATE: std::cell::Cell<Option<(&'static str, Left)>>;
 }
 
@@ -479,19 +477,19 @@ fn limited(kind: &'static str, taken: Result<Left, u64>) -> Result<(), Problem> 
         metrics::limited(kind);
         Problem::rate(wait_ms)
     })?;
-    // Sockets have no headers to say it in.
+    // Unset for WebSocket frames, which have no headers.
     let _ = RATE.try_with(|rate| rate.set(Some((kind, left))));
     Ok(())
 }
 
-/// One node's edge. Cheap to clone.
+/// One node's edge server. Cheap to clone.
 #[derive(Clone)]
 pub struct Edge {
     state: Arc<State>,
 }
 
 impl Edge {
-    /// An edge over these ports. Starts nothing until it is served.
+    /// Creates an edge. No task starts until it is served.
     #[must_use]
     pub fn new(options: Options, ports: Ports) -> Edge {
         let ms = Duration::from_millis;
@@ -534,39 +532,38 @@ impl Edge {
         Edge { state: Arc::new(state) }
     }
 
-    /// All routes of the edge. `extra` (metrics, health) is merged in under the same headers.
+    /// Returns all routes. `extra` (metrics, health checks) is merged in behind the same middleware.
     ///
-    /// Serve it with `into_make_service_with_connect_info::<SocketAddr>()`, or use `serve`: limits need the address.
+    /// Rate limits need the peer address: use [`Edge::serve`] or `into_make_service_with_connect_info::<SocketAddr>()`.
     pub fn app(&self, extra: axum::Router) -> axum::Router {
         api::app(self.state.clone(), extra)
     }
 
-    /// Serves `app(extra)` on a listener until `shutdown`, then lets requests under way finish.
+    /// Serves `app(extra)` until [`Edge::shutdown`], then lets in-flight requests finish.
     pub async fn serve(&self, listener: tokio::net::TcpListener, extra: axum::Router) -> std::io::Result<()> {
         server::serve(&self.state, listener, self.app(extra)).await
     }
 
-    /// Who signs and verifies tokens here (operators' tokens are minted with it).
+    /// The token signer and verifier, also used to mint operator tokens.
     #[must_use]
     pub fn tokens(&self) -> &Tokens {
         &self.state.tokens
     }
 
-    /// From now on the first of these secrets signs and seals, and what any of them has signed or sealed is good. Connections
-    /// that are signed in stay so.
+    /// Rotates the secrets: the first one signs, and all of them verify. Authenticated connections stay authenticated.
     pub fn replace_secrets(&self, secrets: &[Secret]) {
         self.state.tokens.replace(secrets);
         self.state.seals.replace(secrets);
         self.state.post.replace(secrets);
     }
 
-    /// WebSockets open now.
+    /// Number of open WebSockets.
     #[must_use]
     pub fn sockets(&self) -> usize {
         self.state.sockets.load(Ordering::Relaxed)
     }
 
-    /// What this edge misses and can do without for a while, in words for operators.
+    /// Operator-facing warnings about degraded dependencies that the edge can run without for a while.
     #[must_use]
     pub fn ails(&self) -> Vec<String> {
         let (ports, missed) = (&self.state.ports, self.state.missed.lock().clone());
@@ -580,14 +577,14 @@ impl Edge {
             .collect()
     }
 
-    /// The rooms that are open here.
+    /// Statistics of the open rooms.
     #[must_use]
     pub fn rooms(&self) -> Vec<RoomStats> {
         self.state.rooms.stats()
     }
 
-    /// Drains: no new sockets, open ones are told to go elsewhere (4503, spread over `drain_ms`), then rooms close.
-    /// Returns when the sockets are gone, or shortly after they should be.
+    /// Drains the edge: refuses new WebSockets, closes open ones with 4503 spread over `drain_ms`, then closes the
+    /// rooms. Returns when all sockets are closed, or shortly after the drain period.
     pub async fn shutdown(&self) {
         self.state.draining.send_replace(true);
         let patience = Instant::now() + Duration::from_millis(self.state.options.drain_ms + 1_500);

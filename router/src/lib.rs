@@ -1,19 +1,17 @@
-//! The edge: what a browser talks to.
+//! The edge server: the HTTP and WebSocket API that browsers and clients talk to (see `docs/api/`).
 //!
-//! An `Edge` is HTTP for everything that happens once and one WebSocket for everything that goes on
-//! (`docs/api/` is its contract). It holds no truth: auctions live in shards, reached through the ports that
-//! `node` implements; what the edge adds is fan-out (one upstream feed per auction, any number of viewers) and patience
-//! (an unknown outcome is asked for again, with the same id, until there is a verdict).
+//! An [`Edge`] holds no authoritative state. Auctions and accounts live in shards, which it reaches through the traits
+//! in [`ports`] that `node` implements. The edge adds fan-out (one upstream feed per auction for any number of viewers)
+//! and idempotent retries (a command with an unknown outcome is resent under the same id until it has a verdict).
 //!
 //! ```text
-//!   browser --HTTP--> http ---.                       .--> Shards (in process, gRPC)
-//!   browser <--WS---> socket --+--> route (decides) --+--> Chats, Streams, Admin
-//!                       ^      '--> auth, limits
-//!                       '-- room <-- feed, clock, chat of one auction, encoded once for all viewers
+//!   browser --HTTP--> api --> handlers --.                 .--> Shards (in process or gRPC)
+//!   browser <--WS---> ws ----------------+--> routing -----+--> Chats, Streams, Admin
+//!                      ^                 '--> auth, rate limits
+//!                      '-- room <-- feed, clock and chat of one auction, encoded once for all viewers
 //! ```
 //!
-//! Deliberately absent: Raft, disks, media packets, accounts (they lie in shards). A token verifies by its key alone, so that a storm of
-//! reconnects touches nothing but this process.
+//! Access tokens are verified locally by signature, so a reconnect storm loads only this process.
 
 mod accounts;
 mod admin;

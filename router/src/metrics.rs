@@ -1,4 +1,4 @@
-//! What an operator can see of the edge: every metric declared once, with unit and meaning.
+//! The edge's metrics: names, units, descriptions and recording functions.
 
 use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 use std::time::Duration;
@@ -28,7 +28,7 @@ const COMMONS_FAILED: &str = "rushroom_edge_commons_failed_total";
 const GOODS: &str = "rushroom_edge_goods_total";
 const SEEN: &str = "rushroom_edge_seen_delay_seconds";
 
-/// Tells the recorder what the names mean. Called once by `node`.
+/// Registers the metric descriptions. Called once by `node`.
 pub fn describe() {
     describe_gauge!(SOCKETS, Unit::Count, "WebSockets open at this edge");
     describe_counter!(
@@ -122,7 +122,7 @@ fn describe_people() {
 }
 
 fn begin() {
-    // An alert on a counter's rise must see it before it rises.
+    // Start at zero, so that an alert on a counter's increase catches the first increment.
     counter!(CONNECTIONS, "fate" => "turned_away").increment(0);
     for outcome in ["accepted", "busy", "timeout", "unavailable"] {
         counter!(BIDS, "outcome" => outcome).increment(0);
@@ -216,7 +216,7 @@ pub(crate) fn asked(answer: &'static str) {
 }
 
 pub(crate) fn sign_in(provider: &str, code: &'static str) {
-    // The provider is one that the options name: no stranger makes labels.
+    // The provider comes from the configuration, so clients cannot inflate label cardinality.
     counter!(SIGN_INS_FAILED, "provider" => provider.to_owned(), "reason" => code).increment(1);
 }
 

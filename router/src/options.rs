@@ -1,19 +1,19 @@
-//! Every bound and interval of the edge, as plain data with defaults that run.
+//! The edge's limits and intervals, with working defaults.
 //!
-//! Each queue named here is bounded; the doc of a field says what happens when it is full. `node` fills this from its
-//! configuration and nothing else reads the environment.
+//! Every queue is bounded, and its field describes what happens when it is full. `node` fills these options from its
+//! configuration. Nothing in this crate reads the environment.
 
 use crate::{auth::login::ProviderOptions, http::trusted_proxies::Proxies, video::ice_servers::IceServers};
 use auction::Id;
 use ring::rand::{SecureRandom, SystemRandom};
 use std::fmt;
 
-/// Thirty-two secret bytes that never show in a log.
+/// A 32-byte secret that is redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(pub [u8; 32]);
 
 impl Secret {
-    /// A secret made of any text (a passphrase, a file's content): its SHA-256, bound to its use.
+    /// Derives a secret from a passphrase or a file's contents, by SHA-256 with domain separation.
     #[must_use]
     pub fn of(text: &[u8]) -> Secret {
         let mut context = ring::digest::Context::new(&ring::digest::SHA256);
@@ -24,11 +24,11 @@ impl Secret {
         Secret(bytes)
     }
 
-    /// A secret that nobody else has: tokens signed by it verify on this node only, until it restarts.
+    /// Generates a random secret. Its tokens verify only on this node, until it restarts.
     #[must_use]
     pub fn random() -> Secret {
         let mut bytes = [0; 32];
-        // `fill` fails only where the system has no random source at all; then no token may ever verify.
+        // `fill` fails only if the operating system has no random source.
         if SystemRandom::new().fill(&mut bytes).is_err() {
             tracing::error!("the system gives no randomness: tokens will not outlive this process");
             bytes = rand::random();
@@ -43,149 +43,151 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// How an edge behaves.
+/// Configuration of an edge.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// This node's region, told to clients.
+    /// This node's region, reported to clients.
     pub region: String,
-    /// A demo: anyone sees the cluster page, and nodes can be stopped from it.
+    /// Demo mode: the cluster page is public and can stop nodes.
     pub demo: bool,
-    /// Operators may ask over HTTP (`/api/v1/admin/*`).
+    /// Enables `/api/v1/admin/*`.
     pub admin: bool,
 
-    /// Signs and verifies tokens: the same on every node of a cluster. Default: random.
+    /// Signs and verifies tokens. Must be the same on every node of a cluster. Random by default.
     pub token_secret: Secret,
-    /// Verify only: secrets that signed tokens before a rotation.
+    /// Secrets from before a rotation. They only verify.
     pub token_secrets_old: Vec<Secret>,
-    /// A token's life, ms.
+    /// Lifetime of guest tokens and stream keys.
     pub token_ttl_ms: u64,
     /// Guests may take the seller's role.
     pub guest_sellers: bool,
-    /// Who vouches for people.
+    /// Identity providers.
     pub providers: Vec<ProviderOptions>,
-    /// Base URL that providers send people back to; empty: this node's own.
+    /// Base URL for OAuth redirects. Empty means this node's URL.
     pub public_url: String,
-    /// Accounts that may operate the cluster, whoever says what of them.
+    /// Accounts that are operators regardless of their stored roles.
     pub operators: Vec<Id>,
-    /// Push services that browsers may name: `HOST`, `*.HOST`, or a whole origin. Empty: nobody hears of anything while away.
+    /// Allowed push services: `HOST`, `*.HOST` or a full origin. Empty disables Web Push.
     pub push_services: Vec<String>,
-    /// Between two looks at the auctions of people who are away, ms: several bids make one word then.
+    /// Polling interval for push notifications. Bids within one interval produce one notification.
     pub push_look_ms: u64,
-    /// Between two tries to move money that the payment provider hasn't moved yet, ms.
+    /// Retry interval for payouts and refunds.
     pub clearing_ms: u64,
-    /// Whom those services write to about us, a `mailto:` or `https:` URL; empty: nobody.
+    /// VAPID contact, a `mailto:` or `https:` URL. May be empty.
     pub push_contact: String,
-    /// The life of a token of somebody with an account, ms.
+    /// Lifetime of a registered user's access token.
     pub access_ms: u64,
-    /// How long somebody stays signed in without coming, ms.
+    /// Idle timeout of a login session.
     pub session_ms: u64,
 
-    /// How long a command is asked for before the caller is told `timeout`, ms.
+    /// How long a command is retried before the caller gets `timeout`.
     pub deadline_ms: u64,
-    /// How long one node may take to answer before another is asked, ms.
+    /// Timeout of one request to one node.
     pub ask_ms: u64,
-    /// Bids to one shard under way from this edge, whatever its leader grants; as many wait behind them, more are `busy`.
+    /// Cap on in-flight bids per shard, whatever its leader grants. As many again may queue, and the rest get `busy`.
     pub shard_bids_max: usize,
 
-    /// HTTP: whose word on a client's address is believed.
+    /// HTTP: proxies whose `X-Forwarded-For` header is trusted.
     pub proxies: Proxies,
-    /// WebSocket: pages of these origins may open one, and this cluster's own. `*`: any.
+    /// WebSocket: allowed origins besides the cluster's own. `*` allows any.
     pub origins: Vec<String>,
-    /// Where pages load items' pictures and films from: a CDN that fetches `/goods/…` at any node. Empty: from the nodes.
+    /// Base URL of a CDN that fetches `/goods/…` from any node. Empty means that nodes serve item media directly.
     pub items_url: String,
-    /// Addresses of items' files end after so long at the earliest, and twice that at the latest, h. 0: never.
+    /// Signed item media URLs expire after one to two times this many hours. 0 disables signing.
     pub items_sign_h: u32,
-    /// HTTP: connections at this edge that are no WebSockets (yet); more are closed at once.
+    /// HTTP: maximum connections, excluding WebSockets. Further ones are closed immediately.
     pub connections_max: usize,
-    /// HTTP: how long a client may take to send a request's head, ms.
+    /// HTTP: timeout for reading a request's headers.
     pub head_ms: u64,
-    /// HTTP: a request's head, bytes; at least 8,192.
+    /// HTTP: maximum size of a request's headers in bytes. At least 8,192.
     pub head_max: usize,
-    /// HTTP: a JSON body, bytes.
+    /// HTTP: maximum size of a JSON body in bytes.
     pub body_max: usize,
-    /// HTTP: an SDP body, bytes.
+    /// HTTP: maximum size of an SDP body in bytes.
     pub sdp_max: usize,
-    /// STUN and TURN servers that are told with the answer to an offer.
+    /// STUN and TURN servers advertised with each SDP answer.
     pub ice_servers: IceServers,
-    /// HTTP: a shard's image that an operator puts back, bytes.
+    /// HTTP: maximum size of an uploaded shard backup in bytes.
     pub image_max: u64,
-    /// HTTP: a whole request, ms (longer than `deadline_ms`).
+    /// HTTP: request timeout. Longer than `deadline_ms`.
     pub request_ms: u64,
-    /// HTTP: how long a merged list of auctions is shared by those who ask, ms.
+    /// HTTP: TTL of cached auction lists and search results.
     pub list_cache_ms: u64,
-    /// HTTP: items in one page, at most.
+    /// HTTP: maximum page size.
     pub page_max: usize,
-    /// Pictures and films that wait for this node and that another one names at a time; the others it names when these are taken on.
+    /// Maximum media jobs fetched from another node per poll.
     pub jobs_max: usize,
 
-    /// WebSocket: sockets at this edge; more are turned away with 503.
+    /// WebSocket: maximum connections. Further ones get 503.
     pub sockets_max: usize,
-    /// WebSocket: of these, sockets of one address; more are turned away with 429.
+    /// WebSocket: maximum connections per address. Further ones get 429.
     pub address_sockets_max: usize,
-    /// WebSocket: a client's frame, bytes.
+    /// WebSocket: maximum size of a client frame in bytes.
     pub frame_max: usize,
-    /// WebSocket: auctions that one socket follows.
+    /// WebSocket: maximum auctions joined per connection.
     pub joins_max: usize,
-    /// WebSocket: bids of one socket that wait for a verdict; more are refused `rate`.
+    /// WebSocket: maximum in-flight bids per connection. Further ones get `rate`.
     pub socket_bids_max: usize,
-    /// While what is ready on this node takes longer than this, sockets that say many things at once pause. 0: never.
+    /// Scheduler lag above which pipelining WebSocket clients are throttled. 0 disables throttling.
     pub line_ms: u64,
-    /// WebSocket: chat lines of one socket that wait for their place; more are refused `rate`.
+    /// WebSocket: maximum queued chat messages per connection. Further ones get `rate`.
     pub socket_chats_max: usize,
-    /// WebSocket: bytes of verdicts that wait for a viewer; above it the socket is closed 4408.
+    /// WebSocket: maximum bytes of unsent verdicts. Above it the connection is closed with 4408.
     pub verdict_bytes_max: usize,
-    /// WebSocket: events that a viewer may be behind before it falls to the newest state and a snapshot.
+    /// WebSocket: number of events a viewer may lag before it gets the latest state and a snapshot instead.
     pub viewer_lag_max: u64,
-    /// WebSocket: frames of one client per second (a burst is four times as many); above it the socket is closed 4429.
+    /// WebSocket: client frames per second, with a burst of four times that. Above it the connection is closed with
+    /// 4429.
     pub frames_per_s: u32,
-    /// WebSocket: frames that were not understood before the socket is closed 4400.
+    /// WebSocket: malformed frames tolerated before the connection is closed with 4400.
     pub strikes_max: u32,
-    /// WebSocket: a ping is sent when nothing was heard for this long, ms.
+    /// WebSocket: idle time before a ping is sent.
     pub ping_ms: u64,
-    /// WebSocket: silence after which the socket is closed, ms.
+    /// WebSocket: idle time before the connection is closed.
     pub silence_ms: u64,
-    /// WebSocket: how long one frame may take to leave, ms; then 4408.
+    /// WebSocket: write timeout, after which the connection is closed with 4408.
     pub send_ms: u64,
-    /// WebSocket: after a drain began, sockets are closed spread over this time, ms.
+    /// WebSocket: period over which a drain spreads its closes.
     pub drain_ms: u64,
 
-    /// Rooms at this edge.
+    /// Maximum open rooms.
     pub rooms_max: usize,
-    /// Events that a room keeps for resumes.
+    /// Events that a room buffers for resuming viewers.
     pub room_ring: usize,
-    /// Newest events in a snapshot.
+    /// Recent events included in a snapshot.
     pub recent_max: usize,
-    /// Chat lines that a room keeps.
+    /// Chat messages that a room buffers.
     pub chat_ring: usize,
-    /// How long a room without viewers keeps its feed, ms.
+    /// How long a room without viewers keeps its feed.
     pub room_linger_ms: u64,
-    /// Clock messages while nothing changes, ms.
+    /// Interval of clock frames while nothing changes.
     pub clock_ms: u64,
-    /// Viewer counts, at most one in this time, ms.
+    /// Minimum interval between viewer count frames.
     pub counts_ms: u64,
 
-    /// Bids per second and person; a burst is four times as many.
+    /// Bids per second per user, with a burst of four times that.
     pub bids_per_s: u32,
-    /// Other commands per second and person.
+    /// Other commands per second per user.
     pub commands_per_s: u32,
-    /// Chat lines per ten seconds and person.
+    /// Chat messages per ten seconds per user.
     pub chats_per_10s: u32,
-    /// Guest tokens per minute and address.
+    /// Guest tokens per minute per address.
     pub guests_per_min: u32,
-    /// Media offers per minute and address.
+    /// SDP offers per minute per address.
     pub offers_per_min: u32,
-    /// Questions for names per minute and address.
+    /// Name lookups per minute per address.
     pub names_per_min: u32,
-    /// Searches, exports and lists of what is over per second and address, of people without an account; a burst is four times as many.
+    /// Searches, exports and closed-auction lists per second per address, for callers without an account. The burst is
+    /// four times that.
     pub reads_per_s: u32,
-    /// Addresses of this machine are not limited (benches, demos, a proxy that limits by itself).
+    /// Exempts loopback addresses from rate limits (benchmarks, demos, or a proxy with its own limits).
     pub loopback_unlimited: bool,
-    /// People and addresses that limits remember; the longest idle are forgotten first.
+    /// Maximum users and addresses that each rate limiter tracks. The least recently used are evicted first.
     pub limit_keys_max: usize,
 }
 
 impl Options {
-    /// All secrets that are believed; the first signs.
+    /// All accepted secrets. The first one signs.
     pub(crate) fn secrets(&self) -> Vec<Secret> {
         let old = self.token_secrets_old.iter();
         std::iter::once(&self.token_secret).chain(old).cloned().collect()

@@ -1,5 +1,6 @@
-//! What the edge needs from the rest of the node. The router owns these traits; `node` implements them, in process or
-//! over gRPC. Nothing here retries: `route` does, because it knows which answers are final.
+//! The traits through which the edge uses the rest of the node. `node` implements them, in process or over gRPC.
+//!
+//! Implementations never retry. The `routing` module does, because it knows which responses are final.
 
 use crate::{
     recordings::Recording,
@@ -20,68 +21,68 @@ use placement::{ClusterMap, NodeId, ShardId};
 use std::{io, ops::Range, sync::Arc};
 use tokio::sync::watch;
 
-/// A call to another part failed before it could answer. Never a verdict.
+/// A call through a port failed. This is never a verdict.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum PortError {
-    /// The node can't be reached, or didn't answer in time.
+    /// The node is unreachable or timed out.
     #[error("node {0} is unreachable")]
     Unreachable(u64),
-    /// The node answered that it isn't the one to ask; perhaps `hint` is.
+    /// The node does not lead the shard.
     #[error("not the leader")]
     NotLeader {
-        /// Who may be.
+        /// The probable leader.
         hint: Option<NodeId>,
     },
-    /// No such auction (or chat, or stream).
+    /// No such auction, chat or stream.
     #[error("not found")]
     NotFound,
-    /// The request can't be served, and why: a code of `docs/api/http.md` if the caller is to be told (`rate`,
-    /// `invalid`, `dup_body` …), else words for the log.
+    /// The request was rejected. Holds an error code from `docs/api/http.md` (such as `rate` or `dup_body`) if it is
+    /// meant for the client, otherwise a message for the log.
     #[error("{0}")]
     Refused(String),
 }
 
-/// A leader's clock as this node follows it.
+/// This node's estimate of a shard leader's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockEstimate {
-    /// The reading now, by this node's estimate.
+    /// The estimated current shard time.
     pub now: Stamp,
-    /// Half the round trip of the sample behind it: the error, ms.
+    /// Error bound: half the round-trip time of the underlying sample.
     pub err_ms: u32,
-    /// No fresh reading for `hold_ms`: the number must freeze.
+    /// The clock is stalled: no sample arrived for `hold_ms`, so countdowns must freeze.
     pub held: bool,
-    /// In how many ms that will be so if nothing more is heard; `None`: it is so already.
+    /// Time until the clock counts as stalled unless a sample arrives. `None` if it already does.
     pub held_in_ms: Option<u32>,
 }
 
-/// How fresh a read must be.
+/// The consistency level of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Freshness {
     /// Linearizable: ReadIndex at the leader.
     Linear,
-    /// Any replica that has at least this version of the auction (0: whatever it has).
+    /// Any replica that has at least this version of the auction. 0 accepts any version.
     AtLeast(u64),
 }
 
-/// The shards, as reached from this node.
+/// Access to the shards' replicas.
 #[async_trait]
 pub trait Shards: Send + Sync + 'static {
-    /// Sends a command to `node`, which may lead `shard`. Errors in transport are `Reply::Unknown`.
+    /// Sends a command to `node`, the presumed leader of `shard`. Transport errors become `Reply::Unknown`.
     async fn submit(&self, node: NodeId, shard: ShardId, epoch: u64, command: Command) -> Reply;
 
-    /// A command's verdict, if a replica on this node knows it whatever its leader has under way: it was judged, or it is a
-    /// bid that is too low or too late for good. Must not wait. By default nothing is known here.
+    /// Returns a command's verdict if a local replica determines it regardless of what the leader has in flight: the
+    /// command was already applied, or it is a bid that is definitively too low or too late. Must not block.
     fn settled(&self, _shard: ShardId, _command: &Command) -> Option<Verdict> {
         None
     }
 
-    /// Commands that a shard's leader drains within a moment (`lanes.lane_ms`), as it said last: all edges together let out
-    /// no more at a time. `None`: it said nothing.
+    /// The leader's latest admission credit: the number of commands it can process within `lanes.lane_ms`. All edges
+    /// together keep at most this many in flight. `None` if the leader has reported nothing.
     fn drains(&self, _shard: ShardId) -> Option<u32> {
         None
     }
 
-    /// One auction, as `node`'s replica of `shard` has it.
+    /// Reads an auction from `node`'s replica of `shard`.
     async fn read(
         &self,
         node: NodeId,
@@ -90,10 +91,10 @@ pub trait Shards: Send + Sync + 'static {
         fresh: Freshness,
     ) -> Result<AuctionView, PortError>;
 
-    /// The auctions of a shard that aren't over, as `node`'s replica has them, in order of id.
+    /// Lists the auctions in `node`'s replica that are not closed, sorted by id.
     async fn list(&self, node: NodeId, shard: ShardId) -> Result<Vec<AuctionView>, PortError>;
 
-    /// The ids of a shard's auctions that are over, as `node`'s replica has them: after `after`, in order, at most `limit`.
+    /// Lists up to `limit` ids of closed auctions in `node`'s replica, sorted and starting after `after`.
     async fn over(
         &self,
         node: NodeId,
@@ -102,8 +103,8 @@ pub trait Shards: Send + Sync + 'static {
         limit: usize,
     ) -> Result<Vec<AuctionId>, PortError>;
 
-    /// An auction's feed from `node`'s replica: complete after `from`, or opened by a snapshot. The stream ends when the
-    /// node goes; the caller resumes elsewhere from the last position that it saw.
+    /// Subscribes to an auction's feed on `node`'s replica. The feed continues without gaps after `from`, or starts
+    /// with a snapshot. It ends when the node fails, and the caller then resumes elsewhere from its last position.
     async fn follow(
         &self,
         node: NodeId,
@@ -112,7 +113,7 @@ pub trait Shards: Send + Sync + 'static {
         from: Option<Position>,
     ) -> Result<BoxStream<'static, FeedItem>, PortError>;
 
-    /// An auction's events after `after`, at most `limit`, as `node`'s replica has them.
+    /// Reads up to `limit` of an auction's events after `after` from `node`'s replica.
     async fn events(
         &self,
         node: NodeId,
@@ -122,23 +123,22 @@ pub trait Shards: Send + Sync + 'static {
         limit: usize,
     ) -> Result<Vec<Arc<auction::Event>>, PortError>;
 
-    /// What is asked of the account `person`, which lies in `shard`, of its leader. It may be asked again where the answer was lost.
-    /// By default there are no accounts.
+    /// Runs an account command or query at the shard's leader. Safe to retry. The default has no accounts.
     async fn person(&self, _node: NodeId, _shard: ShardId, _person: &Id, _wish: Wish) -> Result<Told, PortError> {
         Err(PortError::NotFound)
     }
 
-    /// Those whose accounts lie in shards that this node leads, and who hear of their auctions while they are away.
+    /// Accounts with push subscriptions in the shards that this node leads.
     fn listening(&self) -> Vec<Arc<Person>> {
         Vec::new()
     }
 
-    /// Orders of shards that this node leads whose money may still have to move.
+    /// Orders with a pending payout or refund in the shards that this node leads.
     fn uncleared(&self) -> Vec<(AuctionId, Arc<order::Order>)> {
         Vec::new()
     }
 
-    /// How a sale's order stands, by the leader of its shard; after `ask`, if something is asked of it. By default nothing is sold.
+    /// Applies the command, if any, at the shard's leader and returns the auction's order. The default has no orders.
     async fn deal(
         &self,
         _node: NodeId,
@@ -149,8 +149,8 @@ pub trait Shards: Send + Sync + 'static {
         Ok(Err(Reason::NotFound))
     }
 
-    /// An item's pictures and films, as `node`'s replica has them; by the leader of its shard, after `ask`, if something is asked of
-    /// them. By default there are none.
+    /// Returns an auction's item media from `node`'s replica. With a command, `node` must be the leader and applies it
+    /// first. The default has no media.
     async fn goods(
         &self,
         _node: NodeId,
@@ -161,99 +161,99 @@ pub trait Shards: Send + Sync + 'static {
         Ok(Err(Reason::NotFound))
     }
 
-    /// Pictures and films that somebody should take on, as this node's replicas have it.
+    /// Unclaimed media jobs, according to this node's replicas.
     fn undone(&self) -> Vec<Job> {
         Vec::new()
     }
 
-    /// Work on pictures and films in all shards that `node` leads: the first of what is sought, at most `limit`.
+    /// Up to `limit` matching media jobs from the shards that `node` leads.
     async fn jobs(&self, _node: NodeId, _sought: &Sought, _limit: usize) -> Result<Vec<Job>, PortError> {
         Ok(Vec::new())
     }
 
-    /// The clock of a shard's leader, if any reading was ever seen.
+    /// The estimate of a shard's clock, or `None` before the first sample.
     fn clock(&self, shard: ShardId) -> Option<ClockEstimate>;
 
-    /// Changes whenever some shard's clock read what its readings before didn't foretell (it was held, or another leads):
-    /// whoever shows a clock looks again at once.
+    /// Changes whenever a shard's clock deviates from its estimate (after a stall or a leader change), so that
+    /// displayed countdowns can be corrected immediately.
     fn clock_news(&self) -> watch::Receiver<u64>;
 
-    /// Who leads a shard, as far as this node knows.
+    /// The shard's leader, as far as this node knows.
     fn leader(&self, shard: ShardId) -> Option<NodeId>;
 }
 
-/// The cluster map, followed.
+/// A subscription to the cluster map.
 pub trait ClusterMapSource: Send + Sync + 'static {
-    /// The newest map that this node knows, and its changes.
+    /// Watches the latest map that this node knows.
     fn map(&self) -> watch::Receiver<Arc<ClusterMap>>;
-    /// This node.
+    /// This node's id.
     fn me(&self) -> NodeId;
 }
 
-/// A line of chat, as ordered by its shard's leader.
+/// A chat message or control event, sequenced by the shard's leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChatLine {
-    /// Changes with each new leader; order holds within one.
+    /// Changes with each leader. Messages are ordered within an epoch.
     pub chat_epoch: u64,
-    /// 1, 2, 3 … within the epoch.
+    /// Sequence number within the epoch, from 1.
     pub cseq: u64,
-    /// Who.
+    /// The sender.
     pub from: auction::Id,
-    /// Their shown name.
+    /// The sender's display name.
     pub name: String,
-    /// The sender's id of the line (sent again: same line).
+    /// The sender's idempotency key for this message.
     pub id: auction::Id,
-    /// What.
+    /// The message text.
     pub text: String,
-    /// It is no line, but word of one, or of the room.
+    /// Set if this is a control event and not a message.
     pub act: Option<ChatAct>,
-    /// Whoever keeps order says it to all.
+    /// The message is a moderator's announcement.
     pub loud: bool,
-    /// When, by the leader's wall clock, ms; 0: it isn't known.
+    /// Unix time at the leader, or 0 if unknown.
     pub at_ms: u64,
 }
 
-/// What viewers feel, by kind: heart, clap, fire, wow.
+/// Reaction counts: heart, clap, fire, wow.
 pub type Felt = [u64; 4];
 
-/// What is told among the lines.
+/// A control event in the chat stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChatAct {
-    /// The line at this place, `(chat_epoch, cseq)`, was taken back.
+    /// The message at `(chat_epoch, cseq)` was deleted.
     Gone((u64, u64)),
-    /// The room's rules.
+    /// The current moderation settings.
     House(Arc<House>),
-    /// What was felt so far, of all viewers.
+    /// Reaction totals across all viewers.
     Felt(Felt),
 }
 
-/// What somebody who keeps order wants.
+/// A chat moderation command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChatOrder {
-    /// Other rules.
+    /// Changes the moderation settings.
     House(house::Ask),
-    /// A line taken back.
+    /// Deletes a message.
     TakeBack {
-        /// Whose chat.
+        /// The chat's auction.
         auction: AuctionId,
-        /// Who wants it.
+        /// The moderator.
         actor: Actor,
-        /// `(chat_epoch, cseq)`.
+        /// The message's `(chat_epoch, cseq)`.
         place: (u64, u64),
     },
-    /// A line that nobody should miss.
+    /// Posts an announcement.
     Announce {
-        /// Whose chat.
+        /// The chat's auction.
         auction: AuctionId,
-        /// Who says it.
+        /// The moderator.
         actor: Actor,
-        /// What.
+        /// The announcement.
         line: ChatLine,
     },
 }
 
 impl ChatOrder {
-    /// Whose chat it is about.
+    /// The chat's auction.
     #[must_use]
     pub fn auction(&self) -> &AuctionId {
         match self {
@@ -262,7 +262,7 @@ impl ChatOrder {
         }
     }
 
-    /// Who wants it.
+    /// The moderator.
     #[must_use]
     pub fn actor(&self) -> &Actor {
         match self {
@@ -272,27 +272,28 @@ impl ChatOrder {
     }
 }
 
-/// Chat of auctions, at the nodes that lead them.
+/// Access to auction chats at their shard leaders, and to other nodes' archives.
 #[async_trait]
 pub trait Chats: Send + Sync + 'static {
-    /// Says a line at `node`; gives it back with its place in the order.
+    /// Posts a message at `node` and returns it with its sequence number.
     async fn say(&self, node: NodeId, auction: &AuctionId, line: ChatLine) -> Result<ChatLine, PortError>;
-    /// Does what somebody who keeps order wants, at `node`; the room's rules then. By default nobody keeps order.
+    /// Applies a moderation command at `node` and returns the resulting settings. The default rejects all commands.
     async fn order(&self, _node: NodeId, _order: ChatOrder) -> Result<Ruled, PortError> {
         Ok(Err(Reason::Auth))
     }
-    /// What this edge says of an auction's viewers, and hears of those elsewhere. What they felt is lost where nobody leads: it is no vote.
+    /// Reports this edge's viewers and reactions, and returns the other edges' counts. Reactions are best effort and
+    /// are lost while the shard has no leader.
     async fn react(&self, _node: NodeId, _auction: &AuctionId, _crowd: Crowd) -> Result<Others, PortError> {
         Ok(Others::default())
     }
-    /// The lines of an auction after `(chat_epoch, cseq)`, history first. Ends when the node goes.
+    /// Streams the messages after `(chat_epoch, cseq)`, history first. Ends when the node fails.
     async fn follow(
         &self,
         node: NodeId,
         auction: &AuctionId,
         after: Option<(u64, u64)>,
     ) -> Result<BoxStream<'static, ChatLine>, PortError>;
-    /// What `node` keeps of what was said and done, where each has an archive of its own (`archive::Archive::notes`). By default nothing.
+    /// Reads a record list from `node`'s local archive (`archive::Archive::notes`). Empty by default.
     async fn notes(
         &self,
         _node: NodeId,
@@ -302,7 +303,7 @@ pub trait Chats: Send + Sync + 'static {
     ) -> Result<Vec<Note>, PortError> {
         Ok(Vec::new())
     }
-    /// What it has there of each of these lists of auctions (`archive::Archive::lists`). By default nothing.
+    /// Reads auction lists from `node`'s local archive (`archive::Archive::lists`). Empty by default.
     async fn listed(
         &self,
         _node: NodeId,
@@ -312,7 +313,7 @@ pub trait Chats: Send + Sync + 'static {
     ) -> Result<Vec<Vec<Entry>>, PortError> {
         Ok(Vec::new())
     }
-    /// The newest lines of an auction's chat, at most `limit`. By default: what `follow` gives at once.
+    /// Returns the latest `limit` messages. The default collects the history that `follow` delivers immediately.
     async fn recent(&self, node: NodeId, auction: &AuctionId, limit: usize) -> Result<Vec<ChatLine>, PortError> {
         let mut lines = self.follow(node, auction, None).await?;
         let mut newest = std::collections::VecDeque::new();
@@ -330,53 +331,55 @@ pub trait Chats: Send + Sync + 'static {
     }
 }
 
-/// An answer to WHIP or WHEP.
+/// The response to a WHIP or WHEP offer.
 #[derive(Clone, Debug)]
 pub struct MediaAnswer {
-    /// The session's id; names the resource `/media/{session}`.
+    /// The session id, as in `/media/{session}`.
     pub session: String,
     /// SDP answer.
     pub sdp: String,
 }
 
-/// What a viewer's RTP times stand for, right now.
+/// The current mapping from a viewer's RTP timestamps to capture time.
 #[derive(Clone, Debug)]
 pub struct MediaCaptured {
-    /// The RTP time, as the viewer receives it, of a picture that is captured at this moment.
+    /// RTP timestamp, as the viewer receives it, of a frame captured right now.
     pub rtp: u32,
-    /// Its ticks a second.
+    /// RTP clock rate in Hz.
     pub rate: u32,
-    /// From its capture until a picture is whole at each node of the way, µs: the origin first, this node last.
+    /// Delay from capture until a frame is complete at each node on the path, from the origin to this node.
     pub legs_us: Vec<u32>,
 }
 
-/// What a viewer asks for at most, where a seller sends its picture in several sizes.
+/// A viewer's upper bound on the simulcast layer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MediaChoice {
-    /// The best that gets through.
+    /// The best layer that the connection can carry.
     Best,
-    /// Not more rows than it shows.
+    /// No more than the viewer's display height needs, in pixels.
     Rows(u16),
-    /// One size, by the name that its seller gave it.
+    /// A layer by its RID.
     Layer(String),
 }
 
-/// Live video at this node.
+/// Signalling interface of this node's SFU.
 #[async_trait]
 pub trait Streams: Send + Sync + 'static {
-    /// A seller's stream (WHIP): the SDP offer for an auction. A second publisher takes over.
+    /// Handles a WHIP offer for an auction. A new publisher replaces the previous one.
     async fn publish(&self, auction: &AuctionId, offer: String) -> Result<MediaAnswer, PortError>;
-    /// A viewer (WHEP). `origin` is the node that takes the stream in, as the auction says.
+    /// Handles a WHEP offer. `origin` is the node that ingests the stream, according to the auction.
     async fn watch(&self, auction: &AuctionId, origin: Option<NodeId>, offer: String)
     -> Result<MediaAnswer, PortError>;
-    /// Trickled candidates or an ICE restart (`application/trickle-ice-sdpfrag`). Credentials that aren't the peer's newest
-    /// are a restart, and go together: a user fragment alone is refused unless it is the newest, and changes nothing.
+    /// Applies trickled candidates or an ICE restart (`application/trickle-ice-sdpfrag`). New credentials mean a
+    /// restart and must include both ufrag and password. A ufrag alone changes nothing, and is rejected unless it is
+    /// the current one.
     async fn patch(&self, session: &str, fragment: String) -> Result<Option<String>, PortError>;
-    /// A viewer asks for another size of the picture.
+    /// Selects a viewer's simulcast layer.
     async fn choose(&self, session: &str, choice: MediaChoice) -> Result<(), PortError>;
     /// Ends a session.
     async fn end(&self, session: &str) -> Result<(), PortError>;
-    /// What a viewer's RTP times stand for. Must not wait. `None`: no such viewer at this node, or nothing to see yet.
+    /// Returns a viewer's RTP timestamp mapping, or `None` if the session is unknown or has no video yet. Must not
+    /// block.
     fn captured(&self, _session: &str) -> Option<MediaCaptured> {
         None
     }
@@ -385,9 +388,9 @@ pub trait Streams: Send + Sync + 'static {
 /// Recordings that this node can read.
 #[async_trait]
 pub trait Recordings: Send + Sync + 'static {
-    /// Those of an auction, oldest first.
+    /// Lists an auction's recordings, oldest first.
     async fn of(&self, auction: &AuctionId) -> Result<Vec<Recording>, PortError>;
-    /// A part of a file of one, at least a byte. `name` is one that the recording itself named.
+    /// Reads a non-empty byte range of a file. `name` comes from the recording's manifest.
     async fn file(
         &self,
         auction: &AuctionId,
@@ -395,93 +398,93 @@ pub trait Recordings: Send + Sync + 'static {
         name: &str,
         part: Range<u64>,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, PortError>;
-    /// All nodes read the same ones; else each has its own.
+    /// Whether all nodes share one store. Otherwise each node has only its own recordings.
     fn shared(&self) -> bool;
 }
 
-/// A change that an operator wants.
+/// An operator's request to change the cluster map.
 #[derive(Clone, Debug)]
 pub struct AdminChange {
-    /// What.
+    /// The change.
     pub change: placement::Change,
-    /// Who, for the audit.
+    /// The operator, for the audit log.
     pub who: String,
-    /// A reason to override what may be overridden.
+    /// The reason for overriding safety checks, where they can be overridden.
     pub force: Option<String>,
-    /// Only of this version of the map.
+    /// Applies the change only if the map has this version.
     pub version: Option<u64>,
-    /// Only shown.
+    /// Plans the change without applying it.
     pub dry_run: bool,
-    /// Of a node that joins: the newest cluster version that its build knows; 0: not said.
+    /// For a joining node: the highest cluster version it supports, or 0 if unspecified.
     pub newest: u32,
 }
 
-/// A shard's state, whole: what a backup keeps.
+/// A backup of one shard.
 #[derive(Clone, Debug)]
 pub struct AdminImage {
-    /// What it is, as JSON.
+    /// The backup's metadata.
     pub head: serde_json::Value,
-    /// All of it; of a dry run nothing.
+    /// The shard's state. `None` in a dry run.
     pub body: Option<bytes::Bytes>,
 }
 
-/// A shard that is to be founded anew on this node.
+/// A request to restore or unsafely recover a shard on this node.
 #[derive(Clone, Debug)]
 pub struct AdminFounding {
-    /// Which.
+    /// The shard.
     pub shard: ShardId,
-    /// Who asks, for the audit.
+    /// The operator, for the audit log.
     pub who: String,
-    /// Why what is there may be given up.
+    /// The reason for discarding the shard's current state.
     pub force: Option<String>,
-    /// Only weighed.
+    /// Runs the checks only.
     pub dry_run: bool,
-    /// From this image; else from what this node's replica has.
+    /// The backup to restore. `None` recovers from this node's replica.
     pub image: Option<bytes::Bytes>,
-    /// Without an image: settled auctions whose records can't be read may be lost.
+    /// In an unsafe recovery, accepts the loss of closed auctions whose records are unreadable.
     pub give_up_unreadable: bool,
 }
 
-/// What is told of long work.
+/// A status update from a long-running operation.
 #[derive(Clone, Debug)]
 pub enum AdminStep {
-    /// It goes on.
+    /// The operation is still running.
     Progress(serde_json::Value),
-    /// It is done (or, of a dry run, would be).
+    /// The operation succeeded, or would succeed in a dry run.
     Done(serde_json::Value),
-    /// It isn't, and why.
+    /// The operation failed, with the reason.
     Refused(serde_json::Value),
 }
 
-/// How a leadership is to be handed over.
+/// Options of a leadership transfer.
 #[derive(Clone, Debug)]
 pub struct AdminTransfer {
-    /// Who asks, for the audit.
+    /// The operator, for the audit log.
     pub who: String,
-    /// A reason to disturb an auction that closes soon.
+    /// The reason for transferring although an auction is about to close.
     pub force: Option<String>,
-    /// Only shown.
+    /// Runs the checks only.
     pub dry_run: bool,
 }
 
-/// What an operator sees and does.
+/// Cluster inspection and administration.
 #[async_trait]
 pub trait Admin: Send + Sync + 'static {
-    /// The state of the cluster as JSON (`docs/api/http.md`, cluster).
+    /// The cluster's status (`docs/api/http.md`).
     async fn status(&self) -> serde_json::Value;
-    /// The map, who answers, who leads, what moves, as JSON (`docs/operations/cluster.md`).
+    /// The map, node liveness, leaders and moves in progress (`docs/operations/cluster.md`).
     async fn overview(&self) -> serde_json::Value {
         serde_json::Value::Null
     }
-    /// Why a shard lies where it lies; none: no such shard.
+    /// Explains a shard's placement. `None` if there is no such shard.
     async fn explain(&self, _shard: ShardId) -> Option<serde_json::Value> {
         None
     }
-    /// Plans a change of the map and, unless it is a dry run, stores it. Both answers are JSON; an error says why not.
+    /// Plans a change of the map and, unless it is a dry run, stores it. An error holds the reason for the rejection.
     async fn change(&self, _ask: AdminChange) -> Result<serde_json::Value, serde_json::Value> {
         Err(serde_json::Value::Null)
     }
-    /// Hands a shard's leadership over; the new leader, or why it stays, as JSON.
+    /// Transfers a shard's leadership. Returns the new leader or the reason for the rejection.
     async fn transfer(
         &self,
         _shard: ShardId,
@@ -490,21 +493,22 @@ pub trait Admin: Send + Sync + 'static {
     ) -> Result<NodeId, serde_json::Value> {
         Err(serde_json::Value::Null)
     }
-    /// Which builds run, as JSON.
+    /// The build versions of all nodes.
     async fn versions(&self) -> serde_json::Value {
         serde_json::Value::Null
     }
-    /// The state of a shard that this node leads; of a dry run only what it would be. An error says why not, as JSON.
+    /// Backs up a shard that this node leads. A dry run returns only the metadata.
     async fn image(&self, _shard: ShardId, _who: &str, _dry_run: bool) -> Result<AdminImage, serde_json::Value> {
         Err(serde_json::Value::Null)
     }
-    /// Founds a shard anew on this node. It goes on though nobody listens; the last step is no progress.
+    /// Restores or recovers a shard on this node. The operation continues if the stream is dropped. The last item is
+    /// `Done` or `Refused`.
     fn found(&self, _ask: AdminFounding) -> BoxStream<'static, AdminStep> {
         Box::pin(futures_util::stream::once(async {
             AdminStep::Refused(serde_json::Value::Null)
         }))
     }
-    /// Demo only: stops a node's process as a crash would.
+    /// Demo only: stops a node's process as if it had crashed.
     async fn stop_node(&self, node: NodeId) -> Result<(), PortError>;
 }
 

@@ -1,8 +1,7 @@
-//! The accept loop: connections in, bounded in number and in patience.
+//! The HTTP accept loop and the edge's background tasks.
 //!
-//! Our own instead of `axum::serve` for two reasons: a client that sends its request's head byte by byte, or nothing, is let go, and a
-//! flood of connections is turned away before it costs memory. What an accept can fail with (no more files, a peer that
-//! hung up) never ends the loop.
+//! It replaces `axum::serve` to add a header timeout against slow or silent clients (Slowloris) and a connection limit
+//! that applies before memory is allocated. Accept errors, such as running out of file descriptors, never end the loop.
 
 use crate::{admin::dependency_probe, edge::State, item_media::worker, metrics, orders::settlement, push, redis_state};
 use axum::{Router, extract::ConnectInfo, extract::Request};
@@ -28,10 +27,10 @@ use tokio::{
 };
 use tower::ServiceExt;
 
-/// How often the other side of a connection with many requests (HTTP/2) is asked whether it is there, and how long it may take.
+/// Interval and timeout of HTTP/2 keep-alive pings.
 const PING: Duration = Duration::from_secs(30);
 
-/// Pause after an accept that failed: what it failed with (no more files) doesn't pass at once.
+/// Backoff after a failed accept, because causes such as `EMFILE` persist for a while.
 const AGAIN: Duration = Duration::from_millis(50);
 
 pub(crate) async fn serve(state: &Arc<State>, listener: TcpListener, app: Router) -> io::Result<()> {
@@ -72,7 +71,7 @@ pub(crate) async fn serve(state: &Arc<State>, listener: TcpListener, app: Router
         let app = service(&app, peer, asked.clone());
         let connection = http.serve_connection_with_upgrades(TokioIo::new(nodelay(stream)), app);
         let connection = graceful.watch(connection.into_owned());
-        // Hyper's own patience begins with the first byte.
+        // Hyper's header timeout starts only at the first byte.
         let silence = async move {
             time::sleep(head).await;
             if asked.load(Ordering::Relaxed) {
@@ -81,7 +80,7 @@ pub(crate) async fn serve(state: &Arc<State>, listener: TcpListener, app: Router
         };
         tokio::spawn(async move {
             tokio::select! {
-                // Ends in an error for every client that hangs up in mid-air: not worth a line.
+                // Fails whenever a client disconnects abruptly, which is not worth logging.
                 _ = connection => {}
                 () = silence => metrics::connection("silent"),
             }
@@ -89,7 +88,7 @@ pub(crate) async fn serve(state: &Arc<State>, listener: TcpListener, app: Router
         });
     }
     drop(listener);
-    // A client that keeps its connection busy must not keep the process.
+    // A busy connection must not delay shutdown indefinitely.
     let patience = Duration::from_millis(options.drain_ms + options.deadline_ms);
     if time::timeout(patience, graceful.shutdown()).await.is_err() {
         tracing::warn!("connections were cut off: they outlasted the drain");
@@ -97,12 +96,12 @@ pub(crate) async fn serve(state: &Arc<State>, listener: TcpListener, app: Router
     Ok(())
 }
 
-/// What an edge does by itself, as long as it lives.
+/// Spawns the tasks that run for the lifetime of the edge.
 fn look_round(state: &Arc<State>) {
     let push_look = Duration::from_millis(state.options.push_look_ms);
     tokio::spawn(push::run(Arc::downgrade(state), push_look));
     if let Some(goods) = state.ports.goods.clone() {
-        // Pages must be let speak to the bucket before they ask for a door there.
+        // Presign once to learn the bucket's origin, which the CSP must allow before a page uploads to it.
         tokio::spawn(async move { goods.door("none", 0).await });
         tokio::spawn(worker::run(Arc::downgrade(state)));
     }
@@ -120,7 +119,7 @@ fn nodelay(stream: TcpStream) -> TcpStream {
     stream
 }
 
-/// The app, telling each request whom it comes from. `asked`: whether there was one.
+/// Wraps the app to attach the peer address to each request and to record that a request arrived.
 fn service(
     app: &Router,
     peer: SocketAddr,

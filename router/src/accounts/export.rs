@@ -1,7 +1,7 @@
-//! All that an account holds, to take along: who somebody is here, which auctions have to do with them, what they sold, bought, bid and said.
+//! Account data export: the profile, related auctions, orders, bids and chat messages as one JSON document.
 //!
-//! However much that is, nothing is left out: lists are read page by page while the file is sent, as fast as it is taken. If one can't be read,
-//! the answer breaks off, and what came until then is no JSON.
+//! The export is never truncated. Lists are read page by page under backpressure from the client. If a read fails, the
+//! response is aborted and is not valid JSON.
 
 use super::profile;
 use crate::{
@@ -32,12 +32,12 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use utoipa::ToSchema;
 
-/// Rows of a list that are read at a time.
+/// Rows per list read.
 const PAGE: u32 = 100;
-/// Events of an auction that are looked through at a time.
+/// Events per read.
 const EVENTS: usize = 500;
 
-/// An account with all that belongs to it.
+/// An account and all of its data.
 #[derive(ToSchema)]
 #[schema(as = AccountExport)]
 #[expect(dead_code, reason = "a description: `File` writes it piece by piece")]
@@ -45,20 +45,20 @@ pub(crate) struct ExportBody {
     #[serde(flatten)]
     account: profile::AccountBody,
     auctions: Vec<TieBody>,
-    /// The newest first.
+    /// Newest first.
     orders: Vec<SoldBody>,
-    /// Auction by auction, in each as they came.
+    /// Grouped by auction, oldest first within each.
     bids: Vec<BidBody>,
-    /// Their lines in chats, the newest first.
+    /// The user's chat messages, newest first.
     said: Vec<OwnLineBody>,
 }
 
-/// An auction that has to do with somebody. What happened in it: `GET /api/v1/auctions/{id}/events`.
+/// An auction that the user watches, bid on or sells. Its history is at `GET /api/v1/auctions/{id}/events`.
 #[derive(Serialize, ToSchema)]
 #[schema(as = AccountTie)]
 pub(crate) struct TieBody {
     auction: String,
-    /// Unix ms.
+    /// Unix milliseconds.
     since_ms: u64,
     watching: bool,
     bids: bool,
@@ -77,24 +77,24 @@ impl TieBody {
     }
 }
 
-/// A bid of somebody's own.
+/// A bid placed by the user.
 #[derive(Serialize, ToSchema)]
 #[schema(as = AccountBid)]
 pub(crate) struct BidBody {
     auction: String,
-    /// Its event there.
+    /// Sequence number of the bid's event.
     seq: u64,
-    /// Unix ms.
+    /// Unix milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     at_ms: Option<u64>,
-    /// Minor units. Of a maximum: the price that it made.
+    /// In minor units. For a maximum bid, the resulting price.
     amount: u64,
-    /// That maximum, once the auction is over.
+    /// The maximum, revealed once the auction has closed.
     #[serde(skip_serializing_if = "Option::is_none")]
     max: Option<u64>,
 }
 
-/// All that the account holds, as a file.
+/// Export all data of the caller's account.
 #[utoipa::path(get, path = "/api/v1/me/export",
     responses((status = 200, body = ExportBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
@@ -105,7 +105,7 @@ pub(crate) async fn export(
     let person = profile::ask(&state, &user, Wish::Look).await?;
     let (out, mut pieces) = mpsc::channel(1);
     tokio::spawn(write(state, person, out));
-    // What fails before the first piece is a problem like any other.
+    // A failure before the first chunk can still be an ordinary error response.
     let first = pieces.recv().await.transpose()?;
     let rest = ReceiverStream::new(pieces).map(|piece| piece.map_err(|why| io::Error::other(why.code)));
     let whole = stream::iter(first.map(Ok)).chain(rest);
@@ -117,7 +117,7 @@ pub(crate) async fn export(
     Ok((headers, Body::from_stream(whole)))
 }
 
-/// Sends the file, for as long as somebody takes it.
+/// Streams the export until it is complete or the client disconnects.
 async fn write(state: Arc<State>, person: Arc<Person>, out: mpsc::Sender<Result<Bytes, Problem>>) {
     let mut file = File {
         state,
@@ -131,19 +131,19 @@ async fn write(state: Arc<State>, person: Arc<Person>, out: mpsc::Sender<Result<
         () = out.closed() => return,
     };
     if let Err(why) = written {
-        // Whoever has gone meanwhile needs no reason.
+        // The client may already be gone.
         let _ = out.send(Err(why)).await;
     }
 }
 
-/// The file while it is written.
+/// Incremental writer of the JSON document.
 struct File {
     state: Arc<State>,
     person: Arc<Person>,
     out: mpsc::Sender<Result<Bytes, Problem>>,
-    /// What isn't sent yet.
+    /// Output that is not yet sent.
     text: String,
-    /// What stands before the next row of a list.
+    /// Separator before the next array element.
     between: &'static str,
 }
 
@@ -180,12 +180,12 @@ impl File {
     async fn send(&mut self) {
         if !self.text.is_empty() {
             let text = mem::take(&mut self.text);
-            // If nobody takes it any more, nobody waits for the rest.
+            // If the client is gone, the caller cancels this future.
             let _ = self.out.send(Ok(text.into())).await;
         }
     }
 
-    /// Auctions that the account remembers, and older ones that the archive has; in which of them somebody bid.
+    /// Writes the auctions in the account's index and older ones from the archive. Returns those that the user bid on.
     async fn auctions(&mut self) -> Result<BTreeSet<Id>, Problem> {
         let (state, person) = (self.state.clone(), self.person.clone());
         self.begin("auctions");
@@ -224,7 +224,7 @@ impl File {
         Ok(bid_on)
     }
 
-    /// A list of notes: those that are the account's own by now.
+    /// Writes the records of an archive list that currently belong to the account.
     async fn notes<T: Serialize + DeserializeOwned>(
         &mut self,
         name: &str,
@@ -250,17 +250,17 @@ impl File {
         Ok(())
     }
 
-    /// What they bid in an auction.
+    /// Writes the user's bids in one auction.
     async fn bids(&mut self, auction: &Id) -> Result<(), Problem> {
         let state = self.state.clone();
         let view = match state.routes.read(auction, Freshness::AtLeast(0)).await {
-            // Nobody has its record any more.
+            // The auction's record no longer exists.
             Err(GiveUp::NotFound | GiveUp::Lost) => return Ok(()),
             read => read?,
         };
         let (mut seen, mut epoch_ms) = (0, None);
         while seen < view.seq {
-            // Whoever looks at lists has their turn, too.
+            // Share the permits with list requests, so that an export cannot starve them.
             let turn = state.gatherings.acquire().await.ok();
             let events = state.routes.events(auction, seen, EVENTS, view.seq).await?;
             drop(turn);

@@ -1,4 +1,5 @@
-//! Guests: who they are is said by a token of our own. (Whoever signs in by a provider: `signin`, `me`.)
+//! Guest tokens. A guest has no account, only a token that the cluster signed. For registered users see
+//! [`crate::auth::login`].
 
 use super::name_cache::is_guest;
 use crate::{
@@ -16,11 +17,11 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
 
-/// A guest's wishes.
+/// A request for a guest token.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(default)]
 pub(crate) struct Guest {
-    /// Shown to others; made up if missing.
+    /// Display name. Generated if absent.
     #[schema(max_length = 40, pattern = r"^[^\x00-\x1f\x7f-\x9f]*$")]
     name: Option<String>,
     /// `bidder` (default) or `seller`.
@@ -28,7 +29,7 @@ pub(crate) struct Guest {
     role: Option<String>,
 }
 
-/// A token and whom it proves.
+/// A guest token and its user.
 #[derive(Serialize, ToSchema)]
 #[schema(as = GuestSession)]
 pub(crate) struct TokenBody {
@@ -37,13 +38,13 @@ pub(crate) struct TokenBody {
     expires_at_ms: u64,
 }
 
-/// Names for those who give none.
+/// Default display names.
 const NAMES: [&str; 16] = [
     "amber", "birch", "cedar", "clover", "coral", "fern", "hazel", "heron", "indigo", "lark", "maple", "olive",
     "otter", "robin", "willow", "wren",
 ];
 
-/// A guest's token. Who shows one that is still good gets the next one, as the same guest.
+/// Issue a guest token. A request with a valid guest token renews it for the same guest.
 #[utoipa::path(post, path = "/api/v1/auth/guest", request_body = Guest,
     responses((status = 200, body = TokenBody), (status = 422, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn guest(
@@ -53,7 +54,7 @@ pub(crate) async fn guest(
     Json(wish): Json<Guest>,
 ) -> Result<axum::Json<TokenBody>, Problem> {
     state.limit_guest(peer)?;
-    // Auctions last longer than tokens: who leads in one must still be who they were when it closes.
+    // Auctions outlast tokens, and the leading bidder must keep the same id until the close.
     if let Some(User { id, name, rights, .. }) = held.filter(|held| is_guest(&held.id)) {
         return token(&state, &id, &name, rights);
     }
@@ -83,7 +84,7 @@ fn token(state: &State, id: &Id, name: &str, rights: Rights) -> Result<axum::Jso
     }))
 }
 
-/// A name that may be shown to others.
+/// Trims and validates a display name.
 pub(crate) fn shown_name(name: &str) -> Result<String, Problem> {
     let invalid = |detail: &str| Err(Problem::reason(Reason::Invalid).because(detail));
     match name.trim() {
@@ -94,13 +95,12 @@ pub(crate) fn shown_name(name: &str) -> Result<String, Problem> {
     }
 }
 
-/// For those who give none.
 pub(crate) fn any_name() -> String {
     NAMES[rand::random_range(0..NAMES.len())].to_owned()
 }
 
-/// `guest-NAME-XXXXXXXX`: the name's plain letters, and 40 random bits so that no guest can become another by asking
-/// often for the same name.
+/// Generates `guest-NAME-XXXXXXXX` from the name's ASCII letters and digits and 40 random bits, which prevent
+/// impersonation by requesting the same name repeatedly.
 fn guest_id(name: &str) -> Option<Id> {
     let mut plain: String = name.chars().filter(char::is_ascii_alphanumeric).take(20).collect();
     plain.make_ascii_lowercase();
@@ -110,7 +110,7 @@ fn guest_id(name: &str) -> Option<Id> {
     Id::parse(&format!("guest-{plain}-{}", base32(rand::random::<u64>(), 8)))
 }
 
-/// The low bits of `n` as `digits` letters and digits that aren't mistaken for each other (Crockford's base 32).
+/// Encodes the low bits of `n` as `digits` characters of Crockford's base 32.
 pub(crate) fn base32(n: u64, digits: u32) -> String {
     const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
     (0..digits)

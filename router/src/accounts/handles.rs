@@ -1,12 +1,12 @@
-//! Handles: a short name that is nobody else's, and a page under it.
+//! Handles: unique user names that address a public profile page.
 //!
 //! ```text
-//!   h-ann   leads: m-28b0…     in the shard of the handle: who has it
-//!   m-28b0… handle: h-ann      in the account's shard: and says so
+//!   h-ann   leads: m-28b0…     in the handle's shard: points to the owner
+//!   m-28b0… handle: h-ann      in the account's shard: points back
 //! ```
 //!
-//! The two lie in two shards, as identities do (`auction::people::link`), and a handle is somebody's only where both agree. So half a claim
-//! keeps nobody out for longer than `HALF_MS`.
+//! As with linked identities, the two records live in different shards, and a handle is owned only if both agree. A
+//! half-finished claim blocks others for at most `CLAIM_GRACE_MS`.
 
 use super::{identities, profile};
 use crate::{
@@ -26,9 +26,9 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
 
-/// For so long a claim may be under way whose account doesn't know of it yet, ms.
+/// How long a claim is protected before its account must have confirmed it.
 const HALF_MS: u64 = 60_000;
-/// Nobody's: they would speak for the house.
+/// Handles that could be used to impersonate staff.
 const RESERVED: [&str; 8] = [
     "admin",
     "help",
@@ -40,39 +40,39 @@ const RESERVED: [&str; 8] = [
     "system",
 ];
 
-/// Another handle.
+/// A request to change the caller's handle.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = HandleChange)]
 pub(crate) struct Wished {
-    /// `null`: none any more.
+    /// `null` releases the current handle.
     #[schema(pattern = "^[a-z][a-z0-9_]{2,19}$")]
     handle: Option<String>,
 }
 
-/// Who has a handle.
+/// A handle and its owner.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Handle)]
 pub(crate) struct HandleBody {
     handle: String,
-    /// Their account.
+    /// The owner's account id.
     id: String,
     name: String,
 }
 
-/// Where a handle is kept. None: it isn't one.
+/// The id of a handle's record, or `None` if the handle is invalid.
 fn place(handle: &str) -> Option<Id> {
     let fits = (3..=20).contains(&handle.len()) && handle.starts_with(|first: char| first.is_ascii_lowercase());
     let is_plain = |letter: u8| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == b'_';
     (fits && handle.bytes().all(is_plain)).then(|| Id::parse(&format!("h-{handle}")))?
 }
 
-/// The handle that is kept at a place.
+/// The handle that a record id stands for.
 pub(crate) fn shown(place: &Id) -> String {
     place.as_str().trim_start_matches("h-").to_owned()
 }
 
-/// Takes a handle that nobody has, and lets go of the one before. 409 `handle_taken`: somebody has it.
+/// Claim a handle and release the previous one. Returns 409 `handle_taken` if it is in use.
 #[utoipa::path(put, path = "/api/v1/me/handle", operation_id = "take_handle", request_body = Wished,
     responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
@@ -99,21 +99,22 @@ pub(crate) async fn take(
     Ok(axum::Json(profile::AccountBody::from(&*account)))
 }
 
-/// Has a handle lead to `who`, unless it is somebody else's.
+/// Points a handle's record at `who`, unless another account owns it.
 async fn claim(state: &Arc<State>, place: &Id, who: &Id) -> Result<(), Problem> {
     if leads(state, place, who, None).await? {
         return Ok(());
     }
     let held = state.person(place, Wish::Look).await?;
     let is_free = holder(state, place, &held).await?.is_none() && wall_ms() >= held.since_ms + HALF_MS;
-    // Only from whom it was found with: another may be claiming it, too.
+    // Compare and swap against the owner just read, because another user may be claiming it too.
     if is_free && leads(state, place, who, held.leads.clone()).await? {
         return Ok(());
     }
     Err(Problem::edge(EdgeCode::HandleTaken))
 }
 
-/// Whether a handle leads to `who` from now on, be it from somebody else.
+/// Tries to point a handle's record at `who`, replacing the expected previous owner `from`. Returns whether it
+/// succeeded.
 async fn leads(state: &State, place: &Id, who: &Id, from: Option<Id>) -> Result<bool, Problem> {
     let to = Some(who.clone());
     match state.person(place, Wish::Link(Link::Lead { to, from })).await {
@@ -123,7 +124,7 @@ async fn leads(state: &State, place: &Id, who: &Id, from: Option<Id>) -> Result<
     }
 }
 
-/// Whose account says of itself that it has the handle that leads there.
+/// The account that the record points to, if that account points back.
 async fn holder(state: &Arc<State>, place: &Id, held: &Person) -> Result<Option<Arc<Person>>, Problem> {
     let Some(leads) = &held.leads else { return Ok(None) };
     match state.person(leads, Wish::Look).await {
@@ -133,7 +134,7 @@ async fn holder(state: &Arc<State>, place: &Id, held: &Person) -> Result<Option<
     }
 }
 
-/// Who has a handle.
+/// Look up the owner of a handle.
 #[utoipa::path(get, path = "/api/v1/handles/{id}", operation_id = "handle", params(("id" = String, Path)),
     responses((status = 200, body = HandleBody), (status = 404, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn find(

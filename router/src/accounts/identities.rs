@@ -1,4 +1,5 @@
-//! Other ways to sign in to one's account: asked for, proven at a provider (`signin`), handed in, and taken away again.
+//! Endpoints that link additional login identities to an account and unlink them. See [`crate::auth::login::link`] for
+//! the protocol.
 
 use super::profile;
 use crate::{
@@ -18,14 +19,14 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
 
-/// One of them.
+/// A linked login identity.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Identity)]
 pub(crate) struct IdentityBody {
     id: String,
-    /// Who vouches.
+    /// The identity provider.
     issuer: String,
-    /// Their name there.
+    /// The user's id at that provider.
     subject: String,
     since_ms: u64,
 }
@@ -38,21 +39,22 @@ impl IdentityBody {
             subject: linked.subject.clone(),
             since_ms: linked.since_ms,
         };
-        // Of those without an issuer nothing is known any more but that they lead here.
+        // An entry without an issuer was erased and only keeps its link to this account.
         let known = person.linked.iter().filter(|(_, linked)| !linked.issuer.is_empty());
         known.map(one).collect()
     }
 }
 
-/// Leave to have another identity proven.
+/// Authorizes the start of identity linking.
 #[derive(Serialize, ToSchema)]
 #[schema(as = LinkTicket)]
 pub(crate) struct Ticket {
-    /// For `/auth/{provider}?link=`, within ten minutes.
+    /// For `/auth/{provider}?link=`. Valid for ten minutes.
     ticket: String,
 }
 
-/// Begins to add a way to sign in: `/auth/{provider}?link={ticket}` sends the browser to a provider and back, with `#linked=PROOF`.
+/// Start linking an identity. `/auth/{provider}?link={ticket}` then redirects the browser to the provider and back,
+/// with `#linked=PROOF`.
 #[utoipa::path(post, path = "/api/v1/me/identities/ticket",
     responses((status = 200, body = Ticket), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
@@ -65,16 +67,17 @@ pub(crate) async fn ask(
     Ok(axum::Json(Ticket { ticket }))
 }
 
-/// What a browser came back with.
+/// The proof that the provider callback returned.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = LinkProof)]
 pub(crate) struct Proof {
-    /// As it stood in the address behind `#linked=`.
+    /// The value after `#linked=` in the URL.
     proof: String,
 }
 
-/// Adds a way to sign in. `identity_taken`: it has an account of its own that was used.
+/// Link an identity to the caller's account. Returns `identity_taken` if the identity has its own account with
+/// activity.
 #[utoipa::path(post, path = "/api/v1/me/identities", request_body = Proof,
     responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
@@ -90,7 +93,7 @@ pub(crate) async fn add(
     if identity == user.id {
         return Ok(axum::Json(profile::AccountBody::from(&*account)));
     }
-    // Its refusal leaves nothing to undo. What it leads to alone lets nobody in (`auction::people::link`).
+    // Update the identity first: a rejection leaves nothing to undo, and its pointer alone grants no access.
     let to = Some(user.id.clone());
     state
         .person(&identity, Wish::Link(Link::Lead { to, from: None }))
@@ -105,8 +108,8 @@ pub(crate) async fn add(
     Ok(axum::Json(profile::AccountBody::from(&*account)))
 }
 
-/// Takes away a way to sign in, but for the one that the account began with. Sessions stay. `blocked`: operators have
-/// shut the account out, or taken bidding or selling away from it; then it keeps all of them.
+/// Unlink an identity, other than the one that created the account. Sessions stay valid. Returns `blocked` if an
+/// operator has banned the account or removed its bidder or seller role.
 #[utoipa::path(delete, path = "/api/v1/me/identities/{id}", params(("id" = String, Path)),
     responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
@@ -116,7 +119,7 @@ pub(crate) async fn remove(
     Path(id): Path<String>,
 ) -> Result<axum::Json<profile::AccountBody>, Problem> {
     let before = profile::ask(&state, &user, Wish::Look).await?;
-    // It would be a way back in, or back to what was taken away.
+    // Unlinking would let the user evade the ban or restriction with a fresh account.
     if before.blocked.is_some() || !before.rights.has(USUAL) {
         return Err(Problem::edge(EdgeCode::Blocked));
     }
@@ -134,7 +137,7 @@ pub(crate) async fn remove(
     Ok(axum::Json(profile::AccountBody::from(&*account)))
 }
 
-/// Tells identities that they lead to an account no more. Where that fails, their next sign-in finds out.
+/// Clears the identities' pointers to an account. A failure is repaired at the identity's next login.
 pub(crate) async fn release(state: &State, from: &Id, identities: impl IntoIterator<Item = &Id>) {
     for identity in identities {
         let from = Some(from.clone());

@@ -1,6 +1,7 @@
-//! One's own lists: what somebody watches, bids on, sells and has bought.
+//! The caller's auctions: watched, bid on, sold and bought.
 //!
-//! The account remembers which auctions (`ties`), their shards say how they stand. Guests have no account, and no lists.
+//! The account stores the auction ids (see [`super::auction_index`]), and the auctions' shards supply their state.
+//! Guests have no such lists.
 
 use super::profile;
 use crate::{
@@ -26,25 +27,23 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};
 
-/// Most auctions on one page.
 const PAGE_MAX: usize = 50;
-/// Auctions that are read at a time.
 const READS: usize = 8;
 
-/// Which of them.
+/// Filter and pagination.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct MineQuery {
-    /// `watching`, `bids`, `sales` or `bought`; without it all.
+    /// `watching`, `bids`, `sales` or `bought`. All by default.
     #[param(pattern = "^(watching|bids|sales|bought)$")]
     what: Option<String>,
     /// At most 50.
     limit: Option<u32>,
-    /// `next` of the page before.
+    /// The previous page's `next`.
     cursor: Option<String>,
 }
 
-/// One auction, and what it has to do with the caller.
+/// An auction and the caller's relation to it.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Mine)]
 pub(crate) struct MineRow {
@@ -52,23 +51,23 @@ pub(crate) struct MineRow {
     watching: bool,
     bid: bool,
     sells: bool,
-    /// Of a sale that concerns the caller.
+    /// The order, if the caller is a party to the sale.
     #[serde(skip_serializing_if = "Option::is_none")]
     order: Option<orders::handlers::OrderBody>,
 }
 
-/// A page of them, the newest first.
+/// A page of the caller's auctions, newest first.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct MinePage {
     items: Vec<MineRow>,
-    /// Ask again with it as `cursor`; `null`: that was all.
+    /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
-    /// Auctions that could not be read right now.
+    /// Auctions that are temporarily unreadable.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     missing: Vec<String>,
 }
 
-/// The auctions that have to do with the caller.
+/// List the caller's auctions.
 #[utoipa::path(get, path = "/api/v1/me/auctions", params(MineQuery),
     responses((status = 200, body = MinePage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem)))]
@@ -90,19 +89,19 @@ pub(crate) async fn list(
     let person = profile::ask(&state, &user, Wish::Look).await?;
     let mut lots: Vec<(&Id, &Lot)> = person.lots.iter().filter(|(_, lot)| lot.ties.any(ties)).collect();
     lots.sort_by(|a, b| (b.1.since_ms, b.0).cmp(&(a.1.since_ms, a.0)));
-    // The auction that was there may have left the list since.
+    // Search by position, because the cursor's auction may have left the list.
     let from = search::handlers::after(wish.cursor.as_deref())?.map_or(0, |(at_ms, after)| {
         lots.partition_point(|(id, lot)| (lot.since_ms, id.as_str()) >= (at_ms, after.as_str()))
     });
     let limit = wish.limit.map_or(PAGE_MAX, |asked| asked as usize).clamp(1, PAGE_MAX);
-    // What was bought is known only once it is read: then as many are looked at as it takes.
+    // Only reading an auction shows whether it was bought, so keep reading until the page is full.
     let looked = if bought { lots.len() } else { limit };
     let reads = lots[from..].iter().take(looked).map(|(id, lot)| {
         let (state, user, id, ties) = (state.clone(), user.clone(), (*id).clone(), lot.ties);
         async move {
             let view = match state.routes.read(&id, Freshness::AtLeast(0)).await {
                 Ok(view) => view,
-                // A draft that was deleted: the account hears of it soon.
+                // A deleted draft that is about to leave the index.
                 Err(GiveUp::NotFound) => return Err(None),
                 Err(_) => return Err(Some(String::from(&id))),
             };
@@ -139,14 +138,14 @@ pub(crate) async fn list(
     Ok(axum::Json(MinePage { items, next, missing }))
 }
 
-/// Whether to hear of it.
+/// Whether to watch an auction.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Watch {
     watching: bool,
 }
 
-/// Puts an auction on the caller's watch list, or takes it off.
+/// Add an auction to the caller's watch list, or remove it.
 #[utoipa::path(put, path = "/api/v1/me/auctions/{id}", params(("id" = String, Path)), request_body = Watch,
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn watch(
@@ -155,7 +154,7 @@ pub(crate) async fn watch(
     Signed(user): Signed,
     Json(watch): Json<Watch>,
 ) -> Result<StatusCode, Problem> {
-    // What isn't there can't be watched; what is on the list may have gone.
+    // Only adding requires that the auction exists.
     if watch.watching {
         seen(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
     }

@@ -1,4 +1,4 @@
-//! One's own account: what is known, another name, and an end of it.
+//! Account endpoints: read, rename and delete one's own account, look up names, and administer other accounts.
 
 use super::{
     guest::shown_name,
@@ -25,34 +25,34 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 use utoipa::ToSchema;
 
-/// People that one question may name.
+/// Maximum ids per name lookup.
 const NAMES_MAX: usize = 50;
 
-/// An account as its owner sees it.
+/// An account, as its owner sees it.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Account)]
 pub(crate) struct AccountBody {
     id: String,
     name: String,
-    /// A short name of theirs alone; their page is `/u/` and this.
+    /// The unique handle. The profile page is at `/u/{handle}`.
     #[serde(skip_serializing_if = "Option::is_none")]
     handle: Option<String>,
-    /// Who vouches for them.
+    /// The identity provider.
     issuer: String,
-    /// Their name there.
+    /// The user's id at that provider.
     subject: String,
-    /// Since when, unix ms.
+    /// Creation time, in Unix milliseconds.
     since_ms: u64,
     roles: Vec<&'static str>,
     sessions: Vec<SessionRow>,
-    /// Other ways to sign in.
+    /// Additional linked identities.
     identities: Vec<IdentityBody>,
-    /// Shut out, and why.
+    /// The reason for the ban, if the account is banned.
     #[serde(skip_serializing_if = "Option::is_none")]
     blocked: Option<String>,
 }
 
-/// One place where somebody is signed in.
+/// A login session.
 #[derive(Serialize, ToSchema)]
 #[schema(as = AccountSession)]
 pub(crate) struct SessionRow {
@@ -95,7 +95,7 @@ pub(crate) async fn ask(state: &Arc<State>, user: &crate::auth::User, wish: Wish
     state.person(&user.id, wish).await
 }
 
-/// One's own account.
+/// Get the caller's account.
 #[utoipa::path(get, path = "/api/v1/me",
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
@@ -107,7 +107,7 @@ pub(crate) async fn look(
     Ok(axum::Json(AccountBody::from(&*person)))
 }
 
-/// What may be changed.
+/// The editable fields of an account.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = AccountChange)]
@@ -120,7 +120,7 @@ pub(crate) struct Changed {
     name: String,
 }
 
-/// Another name. Tokens that are out keep the old one until they end.
+/// Change the caller's display name. Existing tokens keep the old name until they expire.
 #[utoipa::path(put, path = "/api/v1/me", request_body = Changed,
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 422, body = Problem)))]
@@ -135,7 +135,7 @@ pub(crate) async fn change(
     Ok(axum::Json(AccountBody::from(&*person)))
 }
 
-/// Forgets the account and ends its sessions. Bids and old chats stay, under an id that no longer names anybody.
+/// Delete the caller's account and end its sessions. Bids and chat messages remain under an anonymous id.
 #[utoipa::path(delete, path = "/api/v1/me",
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn erase(
@@ -144,7 +144,7 @@ pub(crate) async fn erase(
 ) -> Result<StatusCode, Problem> {
     let before = ask(&state, &user, Wish::Look).await?;
     let after = ask(&state, &user, Wish::Erase).await?;
-    // Who is blocked keeps them, and stays out by each.
+    // A banned account keeps its identities, so that they stay banned.
     let let_go: Vec<&Id> = before
         .linked
         .keys()
@@ -157,20 +157,19 @@ pub(crate) async fn erase(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Who is asked for.
 #[derive(Deserialize)]
 pub(crate) struct Asked {
     id: String,
 }
 
-/// What people are called.
+/// Display names.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Names {
-    /// By id; who has no account isn't in it.
+    /// By id. Ids without an account are omitted.
     names: BTreeMap<String, String>,
 }
 
-/// What people with accounts are called: `id` names up to 50 of them, with commas between.
+/// Look up display names. `id` takes up to 50 comma-separated account ids.
 #[utoipa::path(get, path = "/api/v1/people", params(("id" = String, Query)),
     responses((status = 200, body = Names), (status = 422, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn names(
@@ -187,7 +186,7 @@ pub(crate) async fn names(
     Ok(axum::Json(Names { names }))
 }
 
-/// Anybody's account, for operators and auditors.
+/// Get any account. For operators and auditors.
 #[utoipa::path(get, path = "/api/v1/admin/people/{id}", operation_id = "person", params(("id" = String, Path)),
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
@@ -205,19 +204,19 @@ pub(crate) async fn person(
     Ok(axum::Json(AccountBody::from(&*person)))
 }
 
-/// An operator's word on somebody.
+/// An operator's change to an account.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = AccountJudgement)]
 pub(crate) struct Judged {
-    /// What they may, all of it: `bidder` and `seller`, which everybody is at first; `moderator`, `auditor`, `operator`. Whoever is none of
-    /// these is a viewer.
+    /// The complete set of roles: `bidder` and `seller` (the defaults), `moderator`, `auditor`, `operator`. An account
+    /// without roles can only watch.
     roles: Option<Vec<String>>,
-    /// Shuts them out, for this reason; an empty one lets them in again.
+    /// Bans the account with this reason. An empty string lifts the ban.
     blocked: Option<String>,
 }
 
-/// Gives roles to somebody and takes them away, or shuts them out. For operators; written down with who asked.
+/// Set an account's roles or ban it. For operators. Recorded in the audit log.
 #[utoipa::path(put, path = "/api/v1/admin/people/{id}", params(("id" = String, Path)), request_body = Judged,
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem)))]
@@ -232,7 +231,7 @@ pub(crate) async fn judge(
         return Err(Problem::reason(Reason::Auth).because("for operators"));
     }
     let person = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
-    // A token outlives the office that it tells of: nobody puts themselves back into it.
+    // A token outlives a revoked role. Check the stored account, so that a demoted operator cannot restore the role.
     if is_member(&user.id) {
         let own = state.person(&user.id, Wish::Look).await?;
         if own.blocked.is_some() || !state.rights_of(&own).has(Rights::OPERATOR) {

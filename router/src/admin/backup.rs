@@ -1,16 +1,16 @@
-//! A shard's state out of a node and into it, over HTTP: images (what a backup keeps), restore, and recovery from what is left.
+//! Endpoints for shard backup, restore and unsafe recovery.
 //!
 //! ```text
-//!   GET  …/shards/3/image            --> octets, and what they are in the header `rushroom-image`
-//!   POST …/shards/3/restore          octets --> proven, guarded, then step by step
-//!   POST …/shards/3/unsafe-recover   {force} --> guarded, then step by step
+//!   GET  …/shards/3/image            --> the backup, with its metadata in the `rushroom-image` header
+//!   POST …/shards/3/restore          backup  --> verification, safety checks, progress updates
+//!   POST …/shards/3/unsafe-recover   {force} --> safety checks, progress updates
 //! ```
 //!
-//! The last two are long work: who accepts `text/event-stream` is told each step as it comes, anybody else the last one. These
-//! routes stand outside the deadline of all others, for an image is as long as a shard's history; what is bounded instead is its
-//! length, the pause between two pieces of it, and how many are taken in at once. Whoever asks is known before a byte is read.
+//! Restore and recovery stream their progress to clients that accept `text/event-stream`. Other clients get only the
+//! result. These routes are exempt from the request timeout, because a backup grows with the shard's history. Instead,
+//! an upload is limited in size, idle time and concurrency, and is authorized before its first byte is read.
 //!
-//! Deliberately absent: where images are kept. Keys of stores stay with whoever keeps backups.
+//! Nodes do not store backups, so they need no credentials for the backup store.
 
 use super::handlers::{Wants, operator, shard};
 use crate::{
@@ -38,10 +38,9 @@ use serde_json::{Value, json};
 use std::{convert::Infallible, sync::Arc, time::Duration};
 use utoipa::ToSchema;
 
-/// Says what an image is.
+/// Carries the backup's metadata.
 const IMAGE: HeaderName = HeaderName::from_static("rushroom-image");
 
-/// How an image is asked for.
 #[derive(Deserialize, Debug)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Look {
@@ -49,7 +48,6 @@ pub(crate) struct Look {
     dry_run: bool,
 }
 
-/// How an image is put back.
 #[derive(Deserialize, Debug)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Put {
@@ -58,7 +56,7 @@ pub(crate) struct Put {
     force: Option<String>,
 }
 
-/// How a shard is recovered.
+/// Options of an unsafe recovery.
 #[derive(Deserialize, ToSchema, Debug)]
 #[schema(as = ShardRecovery)]
 #[serde(deny_unknown_fields)]
@@ -74,8 +72,8 @@ fn refused(why: Value) -> Response {
     (StatusCode::CONFLICT, axum::Json(why)).into_response()
 }
 
-/// The state of a shard that this node leads, whole, hidden maxima too: for a backup. `dry_run`: only what it would be, and no
-/// note in the audit. 409 with the leader where another node leads.
+/// Back up a shard that this node leads, including hidden maximum bids. `dry_run` returns only the metadata and writes
+/// no audit entry. Returns 409 with the leader if another node leads the shard.
 #[utoipa::path(get, path = "/api/v1/admin/shards/{id}/image", params(("id" = u32, Path), ("dry_run" = Option<bool>, Query)),
     responses((status = 200, content((Vec<u8> = "application/octet-stream"), (Value = "application/json"))), (status = 403, body = Problem),
         (status = 409, body = Value)))]
@@ -106,8 +104,9 @@ pub(crate) async fn image(
     Ok(response)
 }
 
-/// An image back into its shard, founded anew on this node: proven first, then the shard is closed everywhere; other nodes
-/// follow by themselves. `force`: why what the shard has may be given up. 409 with the reason where it is refused.
+/// Restore a shard from a backup on this node. The backup is verified before the shard goes offline on all nodes, which
+/// then catch up automatically. `force` gives the reason for discarding the current state. Returns 409 with the reason
+/// if rejected.
 #[utoipa::path(post, path = "/api/v1/admin/shards/{id}/restore",
     params(("id" = u32, Path), ("dry_run" = Option<bool>, Query), ("force" = Option<String>, Query)),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
@@ -146,9 +145,9 @@ pub(crate) async fn restore(
     Ok(told(&parts.headers, state.ports.admin.found(ask)).await)
 }
 
-/// A shard whose majority is lost for good, founded anew from what this node's replica has. Without `force` nothing is done
-/// but told what is left. Auctions that are over and can't be read there are named (`unreadable`), and given up only with
-/// `give_up_unreadable`.
+/// Recover a shard that has permanently lost its majority, from this node's replica. Without `force`, it only reports
+/// the surviving state. Closed auctions that are unreadable on this node are listed in `unreadable` and are dropped
+/// only with `give_up_unreadable`.
 #[utoipa::path(post, path = "/api/v1/admin/shards/{id}/unsafe-recover", params(("id" = u32, Path)), request_body = Recover,
     responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value)))]
 pub(crate) async fn recover(
@@ -170,7 +169,7 @@ pub(crate) async fn recover(
     Ok(told(&headers, state.ports.admin.found(ask)).await)
 }
 
-/// All of an image.
+/// Reads an uploaded backup into memory, within the size limit and idle timeout.
 async fn taken_in(state: &State, headers: &HeaderMap, body: Body) -> Result<Bytes, Problem> {
     let max = state.options.image_max;
     let too_large = || Problem::edge(EdgeCode::TooLarge).because(format!("an image is at most {max} bytes"));
@@ -193,7 +192,7 @@ async fn taken_in(state: &State, headers: &HeaderMap, body: Body) -> Result<Byte
     }
 }
 
-/// Long work: each step as it comes, or the last one.
+/// Responds with all updates as server-sent events, or with only the result.
 async fn told(headers: &HeaderMap, mut steps: BoxStream<'static, AdminStep>) -> Response {
     let accept = headers
         .get(header::ACCEPT)

@@ -1,5 +1,4 @@
-//! The cluster page's calls, carried to the `Admin` port. Outside a demo only operators and auditors see the cluster, and nobody stops a
-//! node from a page.
+//! Endpoints of the cluster page. Outside demo mode, only operators and auditors can see it, and it cannot stop nodes.
 
 use super::handlers::{self, Wants};
 use crate::{
@@ -18,7 +17,7 @@ use axum::{
 use placement::NodeId;
 use std::sync::Arc;
 
-/// Nodes, shards, leaders, streams.
+/// Get the status of nodes, shards, leaders and streams.
 #[utoipa::path(get, path = "/api/v1/cluster", responses((status = 200, body = serde_json::Value), (status = 403, body = Problem)))]
 pub(crate) async fn status(
     FromState(state): FromState<Arc<State>>,
@@ -28,7 +27,7 @@ pub(crate) async fn status(
     Ok(axum::Json(state.ports.admin.status().await))
 }
 
-/// Demo: stop a node's process as a crash would.
+/// Stop a node as if it had crashed. Demo mode only.
 #[utoipa::path(post, path = "/api/v1/admin/nodes/{id}/stop", params(("id" = u64, Path)),
     responses((status = 202), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn stop(

@@ -1,18 +1,16 @@
-//! Whether those answer whom this edge needs now and then only: where pictures and films lie, and who vouches for people.
+//! Periodically probes the item media store and the identity providers.
 //!
-//! They are asked every few seconds, so that an operator hears of it before anybody wants them in vain. (Redis and the archive are in use all the
-//! time, and tell by themselves.) Nothing here waits for what it finds.
+//! The edge uses them only occasionally, so a probe lets operators see an outage before users do. Redis and the archive
+//! are in constant use and report their own failures. The results only produce warnings and never block a request.
 
 use crate::edge::State;
 use std::{sync::Weak, time::Duration};
 use tokio::time;
 
-/// Between two looks.
 const LOOK: Duration = Duration::from_secs(10);
-/// Who takes longer doesn't answer.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// Looks as long as the edge lives.
+/// Runs until the edge is dropped.
 pub(crate) async fn run(state: Weak<State>) {
     loop {
         let Some(state) = state.upgrade() else { return };
@@ -23,7 +21,7 @@ pub(crate) async fn run(state: Weak<State>) {
     }
 }
 
-/// What is missing, in words for operators.
+/// Returns a warning for each unreachable dependency.
 async fn look(state: &State) -> Vec<String> {
     let mut missing = Vec::new();
     if let Some(store) = &state.ports.goods {

@@ -1,7 +1,8 @@
-//! An operator's API as HTTP and JSON, carried to the `Admin` port. Off unless the node's settings open it (a demo does);
-//! outside a demo operators may ask, auditors may look, by the role in their token; each change is written down with who asked.
+//! HTTP handlers for cluster administration. They authorize the caller and delegate all decisions to the [`Admin`]
+//! port.
 //!
-//! Deliberately absent: deciding anything. What a change would do, and what it may not, is the port's answer.
+//! The API is disabled unless the configuration or demo mode enables it. Outside demo mode, operators have full access
+//! and auditors have read access. Every change is audited with the caller's id.
 
 use crate::{
     auth::{User, wall_ms},
@@ -28,12 +29,12 @@ use serde_json::Value;
 use std::{convert::Infallible, sync::Arc, time::Duration};
 use utoipa::ToSchema;
 
-/// Pace of the progress stream: what didn't change isn't sent again.
+/// Polling interval of the overview stream.
 const PACE: Duration = Duration::from_millis(200);
-/// How long an override holds if nothing else is said.
+/// Default lifetime of a placement override.
 const HOURS: u64 = 168;
 
-/// What is wanted of the map of shards.
+/// A change to the cluster map.
 #[derive(Deserialize, ToSchema, Debug)]
 #[schema(as = MapChange)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
@@ -56,7 +57,7 @@ enum Wanted {
     Join(Joins),
 }
 
-/// A node that is let into the map by hand (one with `cluster.join` set does it itself).
+/// A node that is added manually. A node with `cluster.join` set adds itself.
 #[derive(Deserialize, ToSchema, Debug)]
 #[schema(as = JoiningNode)]
 #[serde(deny_unknown_fields)]
@@ -70,7 +71,7 @@ struct Joins {
     http: String,
     #[serde(default)]
     trunk: String,
-    /// The newest cluster version that its build knows.
+    /// The highest cluster version that the node supports.
     #[serde(default)]
     newest: u32,
 }
@@ -79,7 +80,7 @@ fn one() -> u32 {
     1
 }
 
-/// A change, and how it is made.
+/// A change to the cluster map, with its options.
 #[derive(Deserialize, ToSchema, Debug)]
 #[schema(as = MapAsk)]
 #[serde(deny_unknown_fields)]
@@ -91,7 +92,7 @@ pub(crate) struct Ask {
     force: Option<String>,
 }
 
-/// To whom leadership goes.
+/// A leadership transfer.
 #[derive(Deserialize, ToSchema, Debug)]
 #[schema(as = LeaderTransfer)]
 #[serde(deny_unknown_fields)]
@@ -146,14 +147,14 @@ impl Wanted {
     }
 }
 
-/// What is asked for.
+/// The access level that an endpoint requires.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Wants {
     Look,
     Act,
 }
 
-/// Who asks, if they may.
+/// Checks that the admin API is enabled and the caller is authorized. Returns the caller's name for the audit log.
 pub(crate) fn operator(state: &State, user: Option<&User>, wants: Wants) -> Result<String, Problem> {
     if !state.options.admin {
         return Err(Problem::edge(EdgeCode::NoSuchPath));
@@ -161,7 +162,7 @@ pub(crate) fn operator(state: &State, user: Option<&User>, wants: Wants) -> Resu
     may(state.options.demo, user, wants)
 }
 
-/// Operators may do everything, auditors look; in a demo everybody is an operator.
+/// Operators may read and write, and auditors may read. In demo mode everyone is an operator.
 pub(crate) fn may(demo: bool, user: Option<&User>, wants: Wants) -> Result<String, Problem> {
     match user {
         Some(user) if demo || user.rights.has(Rights::OPERATOR) => Ok(user.id.to_string()),
@@ -179,7 +180,7 @@ pub(crate) fn shard(text: &str) -> Result<ShardId, Problem> {
     Ok(ShardId(id))
 }
 
-/// The map, who answers, who leads, what moves and what it waits for, history and audit.
+/// Get the cluster map, node liveness, leaders, moves in progress, history and audit entries.
 #[utoipa::path(get, path = "/api/v1/admin/overview", responses((status = 200, body = Value), (status = 403, body = Problem)))]
 pub(crate) async fn overview(
     FromState(state): FromState<Arc<State>>,
@@ -189,7 +190,7 @@ pub(crate) async fn overview(
     Ok(axum::Json(state.ports.admin.overview().await))
 }
 
-/// The same as server-sent events, again whenever something changed.
+/// Stream the overview as server-sent events, one per change.
 #[utoipa::path(get, path = "/api/v1/admin/events",
     responses((status = 200, content_type = "text/event-stream", body = String), (status = 403, body = Problem)))]
 pub(crate) async fn events(FromState(state): FromState<Arc<State>>, Caller(user): Caller) -> Result<Response, Problem> {
@@ -211,7 +212,7 @@ pub(crate) async fn events(FromState(state): FromState<Arc<State>>, Caller(user)
     Ok(Sse::new(looks).keep_alive(KeepAlive::default()).into_response())
 }
 
-/// Why a shard lies where it lies.
+/// Explain a shard's placement.
 #[utoipa::path(get, path = "/api/v1/admin/shards/{id}", params(("id" = u32, Path)),
     responses((status = 200, body = Value), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn explain(
@@ -225,7 +226,7 @@ pub(crate) async fn explain(
         .ok_or_else(|| Problem::reason(Reason::NotFound).because("no such shard"))
 }
 
-/// Plans a change and, unless it is a dry run, stores it. 409 with the reason where it is refused.
+/// Plan a change to the cluster map and apply it, unless `dry_run` is set. Returns 409 with the reason if rejected.
 #[utoipa::path(post, path = "/api/v1/admin/changes", request_body = Ask,
     responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value)))]
 pub(crate) async fn change(
@@ -252,7 +253,7 @@ pub(crate) async fn change(
     })
 }
 
-/// Which builds run, and up to which cluster version they know.
+/// List the nodes' builds and the highest cluster version that each supports.
 #[utoipa::path(get, path = "/api/v1/admin/versions", responses((status = 200, body = Value), (status = 403, body = Problem)))]
 pub(crate) async fn versions(
     FromState(state): FromState<Arc<State>>,
@@ -262,7 +263,7 @@ pub(crate) async fn versions(
     Ok(axum::Json(state.ports.admin.versions().await))
 }
 
-/// Hands a shard's leadership over. 409 with the reason where it stays.
+/// Transfer a shard's leadership. Returns 409 with the reason if rejected.
 #[utoipa::path(post, path = "/api/v1/admin/shards/{id}/leader", params(("id" = u32, Path)), request_body = Transfer,
     responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value)))]
 pub(crate) async fn transfer(
@@ -306,7 +307,7 @@ mod tests {
 
     #[test]
     fn operators_act_auditors_look_and_others_do_neither() {
-        // rights | may look | may act
+        // rights | may read | may write
         let table = [
             (Rights::OPERATOR, true, true),
             (Rights::AUDITOR, true, false),

@@ -1,59 +1,60 @@
-//! The WebSocket as AsyncAPI: the frames of both sides as the code has them, in the words of `openapi.json`.
+//! Generates the AsyncAPI document of the WebSocket protocol from the schemas in the OpenAPI document.
 //!
-//! What an edge says is described by the type that it says it with (`wire::Say`). What it hears is read field by field
-//! (`socket::hear`), so `Heard` is only its description; the edge's tests hold both against real sockets.
+//! Server frames are described by the type that serializes them. Client frames are parsed field by field in
+//! `ws::inbound`, so [`ClientFrame`] exists only for its schema. The integration tests validate both against real
+//! connections.
 
 use super::openapi::described;
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 
-/// What a client says on a WebSocket.
+/// A WebSocket frame sent by the client.
 #[derive(ToSchema)]
 #[serde(tag = "t", rename_all = "lowercase")]
 #[schema(as = ClientFrame)]
 #[expect(dead_code, reason = "a description")]
 pub(super) enum Heard {
-    /// Signs the socket in.
+    /// Authenticates the connection.
     Hello { token: String },
-    /// Follows an auction, from after `offset` if both are given.
+    /// Subscribes to an auction. Resumes after `offset` if both `epoch` and `offset` are given.
     Join {
         a: String,
         epoch: Option<u64>,
         offset: Option<u64>,
     },
-    /// Follows it no longer.
+    /// Unsubscribes from an auction.
     Leave { a: String },
-    /// Bids. The same `id` gets the same answer.
+    /// Places a bid. Repeating an `id` returns the same verdict.
     Bid {
         a: String,
         id: String,
         amount: u64,
-        /// `amount` is the most that the bidder would pay.
+        /// `amount` is the bidder's maximum.
         max: Option<bool>,
-        /// When the id was first sent, by the shard's clock.
+        /// Shard time at which this `id` was first sent.
         sent: Option<u64>,
     },
-    /// Says something to the room.
+    /// Posts a chat message.
     Chat {
         a: String,
         id: String,
         #[schema(max_length = 300)]
         text: String,
     },
-    /// Feels something: `heart`, `clap`, `fire` or `wow`.
+    /// Sends a reaction: `heart`, `clap`, `fire` or `wow`.
     React { a: String, kind: String },
-    /// Asks for the edge's time.
+    /// Requests the edge's time.
     Ping { c: f64 },
-    /// Asks what the times of a viewer's pictures stand for.
+    /// Requests the mapping from a media session's RTP timestamps to capture time.
     Capture { media: String },
-    /// Tells how old a picture was when it was seen, ms by leg.
+    /// Reports measured video latency, in milliseconds per stage.
     Seen {
         #[schema(value_type = std::collections::BTreeMap<String, f64>)]
         legs: (),
     },
 }
 
-/// Names of the schemas that a value refers to.
+/// Collects the names of the schemas that a value references.
 fn named(value: &Value, found: &mut Vec<String>) {
     match value {
         Value::Object(fields) => {
@@ -66,7 +67,7 @@ fn named(value: &Value, found: &mut Vec<String>) {
     }
 }
 
-/// A side's frames, each a message.
+/// One AsyncAPI message per frame type of the schema `side`.
 fn messages(schemas: &Value, side: &str) -> Map<String, Value> {
     let frames = schemas[side]["oneOf"].as_array().into_iter().flatten();
     frames
@@ -81,7 +82,7 @@ fn messages(schemas: &Value, side: &str) -> Map<String, Value> {
         .collect()
 }
 
-/// The description of `/ws` as JSON.
+/// The AsyncAPI document of `/ws`, as JSON.
 #[must_use]
 pub fn asyncapi() -> String {
     let api = described();
@@ -119,7 +120,7 @@ pub fn asyncapi() -> String {
 }
 
 pub(super) async fn serve() -> impl axum::response::IntoResponse {
-    // Anybody may ask, and it never changes.
+    // Built once, because the endpoint is public and the document is constant.
     static SAID: std::sync::LazyLock<String> = std::sync::LazyLock::new(asyncapi);
     ([(axum::http::header::CONTENT_TYPE, "application/json")], SAID.as_str())
 }

@@ -1,9 +1,8 @@
-//! HTTP: every row of `docs/openapi.json`.
+//! The route table and the middleware common to all routes: request timeout, rate limit headers, CORS and security
+//! headers.
 //!
-//! Handlers live by subject (`auctions`, `read`, `people`, `media`, `cluster`, `admin`); this file is the table of routes and what
-//! holds for all of them: a deadline, bounded bodies, problems instead of bare statuses, security headers. Answers may be
-//! read by any page (`Access-Control-Allow-Origin: *`): authority comes only from a bearer token that a page must hold,
-//! never from a cookie, and a page of one node goes on at another when its own is gone.
+//! Responses allow any origin. This is safe because only bearer tokens authorize requests, never cookies. It lets a
+//! page served by one node fail over to another.
 
 mod asyncapi;
 mod openapi;
@@ -43,7 +42,7 @@ pub use openapi::openapi;
 use std::{cell::Cell, sync::Arc, time::Duration};
 use tower_http::compression::CompressionLayer;
 
-/// The whole edge as one router.
+/// Builds the edge's router.
 pub(crate) fn app(state: Arc<State>, extra: Router) -> Router {
     Router::new()
         .route("/api/v1/openapi.json", get(openapi::serve))
@@ -74,7 +73,7 @@ pub(crate) fn app(state: Arc<State>, extra: Router) -> Router {
         .layer(middleware::from_fn_with_state(state, headers))
 }
 
-/// What takes as long as a shard's history is.
+/// Backup and restore routes, which are exempt from the request timeout.
 fn of_copies(state: &Arc<State>) -> Router {
     Router::new()
         .route("/api/v1/admin/shards/{id}/image", get(backup::image))
@@ -84,7 +83,7 @@ fn of_copies(state: &Arc<State>) -> Router {
         .with_state(state.clone())
 }
 
-/// What takes as long as a seller's uplink.
+/// Upload routes, which are exempt from the request timeout.
 fn of_uploads(state: &Arc<State>) -> Router {
     Router::new()
         .route(
@@ -100,7 +99,7 @@ fn of_uploads(state: &Arc<State>) -> Router {
         .with_state(state.clone())
 }
 
-/// What speaks of an auction or an account, and so of its shard: closed until the map says how many shards there are.
+/// Routes that address an auction or an account. They need the cluster map to find its shard.
 fn of_auctions(state: &Arc<State>) -> Router<Arc<State>> {
     Router::new()
         .route("/api/v1/auctions", get(queries::list).post(commands::create))
@@ -178,7 +177,7 @@ fn of_auctions(state: &Arc<State>) -> Router<Arc<State>> {
         .route_layer(middleware::from_fn_with_state(state.clone(), map_known))
 }
 
-/// Items' pictures and films.
+/// Routes for item images and videos.
 fn of_goods() -> Router<Arc<State>> {
     Router::new()
         .route(
@@ -202,9 +201,8 @@ fn of_goods() -> Router<Arc<State>> {
         .route_layer(middleware::from_fn(tus::speak))
 }
 
-/// A node that just started serves before it has the map. Without it every auction would seem to be in shard 1, which
-/// would answer 'no such auction' for good to a bid that may have been accepted, or take a new auction in at the wrong
-/// place. Nothing was judged: come back soon.
+/// Returns 503 until the node has the cluster map. Without it every auction would map to shard 1, which would return a
+/// final `not_found` for a bid that may have been accepted, or create an auction in the wrong shard.
 async fn map_known(FromState(state): FromState<Arc<State>>, request: Request, next: Next) -> Response {
     if state.routes.map().shards > 0 {
         return next.run(request).await;
@@ -238,7 +236,7 @@ async fn ws(
     }
 }
 
-/// Pages, packed for those who can unpack them. (Answers of the API are small, and packing costs where it hurts.)
+/// Serves the web app, compressed. API responses are small and latency-sensitive, so they are not compressed.
 async fn fallback(method: Method, uri: Uri, request: Request) -> Response {
     let ours = [
         "/api/",
@@ -258,7 +256,7 @@ async fn fallback(method: Method, uri: Uri, request: Request) -> Response {
     static_files::page(uri.path(), request.headers())
 }
 
-/// Says what is left of the limit that a call came under.
+/// Adds `RateLimit` headers for the limit that applied to the request.
 async fn rates(request: Request, next: Next) -> Response {
     let told = RATE.scope(Cell::new(None), async {
         let response = next.run(request).await;
@@ -279,7 +277,7 @@ async fn rates(request: Request, next: Next) -> Response {
     response
 }
 
-/// No request takes longer than `request_ms` to be answered (a body that streams afterwards has its own pace).
+/// Limits the time until the response headers to `request_ms`. A streamed body may take longer.
 async fn within_time(FromState(state): FromState<Arc<State>>, request: Request, next: Next) -> Response {
     match tokio::time::timeout(Duration::from_millis(state.options.request_ms), next.run(request)).await {
         Ok(response) => response,
@@ -341,21 +339,21 @@ async fn headers(FromState(state): FromState<Arc<State>>, request: Request, next
     if let Ok(policy) = HeaderValue::from_str(&policy(&sources(&state), bucket)) {
         headers.insert(header::CONTENT_SECURITY_POLICY, policy);
     }
-    // Answers of the API are of this moment; pages say for themselves how long they hold.
+    // API responses must not be cached. Static files set their own policy.
     headers
         .entry(header::CACHE_CONTROL)
         .or_insert(HeaderValue::from_static("no-store"));
     response
 }
 
-/// Where else than here pages load from.
+/// Other origins that pages load from: the cluster's nodes and the CDN.
 fn sources(state: &State) -> Vec<String> {
     let cdn = Some(state.options.items_url.clone()).filter(|url| !url.is_empty());
     state.edges().into_iter().chain(cdn).collect()
 }
 
-/// The content security policy: nothing but our own files, connections and recordings only of this cluster's nodes; uploads may go into
-/// its bucket.
+/// Builds the Content-Security-Policy. It allows scripts and styles from this origin only, connections and media from
+/// the cluster's nodes, and uploads to the bucket.
 fn policy(edges: &[String], bucket: Option<&str>) -> String {
     let (mut connect, mut media) = (String::from("'self'"), String::new());
     if let Some(bucket) = bucket {
@@ -363,7 +361,7 @@ fn policy(edges: &[String], bucket: Option<&str>) -> String {
     }
     for edge in edges {
         let edge = edge.trim_end_matches('/');
-        // A node's URL comes from the operator's map; anything that could end the directive is left out.
+        // Node URLs come from the cluster map. Skip any that could inject a directive.
         if edge.contains([';', ',', ' ', '\'']) || !edge.starts_with("http") {
             continue;
         }

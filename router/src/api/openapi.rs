@@ -1,4 +1,7 @@
-//! The HTTP API as OpenAPI, gathered from the handlers themselves, so that it can't say what isn't so.
+//! Generates the OpenAPI document from the handlers' annotations.
+//!
+//! utoipa tags each operation with the module name written in `paths(...)`. Generated clients depend on the tags, so
+//! the imports below alias modules to their published tags.
 
 use super::{asyncapi::Heard, problem_catalog as problems};
 use crate::{
@@ -65,10 +68,9 @@ impl Modify for Bearer {
     }
 }
 
-/// What an id looks like.
 const ID: &str = "^[A-Za-z0-9_-]{1,64}$";
 
-/// Fields that hold one of a few words, wherever they stand. The edge's tests hold real answers against them.
+/// String fields with a fixed set of values, in any schema. The integration tests validate real responses against them.
 const WORDS: [(&str, &[&str]); 7] = [
     ("phase", &["draft", "scheduled", "live", "paused", "closed"]),
     ("outcome", &["sold", "unsold", "cancelled"]),
@@ -84,7 +86,7 @@ const WORDS: [(&str, &[&str]); 7] = [
     ("standing", &["asked", "admitted", "barred"]),
 ];
 
-/// Says of a schema's fields which words they hold.
+/// Adds `enum` constraints to a schema's fields.
 fn words(schema: &mut Value) {
     for way in schema
         .get_mut("oneOf")
@@ -108,8 +110,8 @@ fn words(schema: &mut Value) {
     }
 }
 
-/// What holds for all operations and needn't be said with each: refusals are problems, keys make calls repeatable, ids have a form, and
-/// a body that needs no field needn't be there.
+/// Adds what all operations share and utoipa cannot derive: error responses, idempotency keys, id patterns, and
+/// optional bodies where no field is required.
 fn polish(api: &mut Value) {
     let needed = |schema: &Value| schema.get("required").is_some() || schema.get("oneOf").is_some();
     let needs: Vec<String> = api["components"]["schemas"]
@@ -119,7 +121,7 @@ fn polish(api: &mut Value) {
         .filter(|(_, schema)| needed(schema))
         .map(|(name, _)| format!("#/components/schemas/{name}"))
         .collect();
-    // Pairs, which the derive calls any lists.
+    // utoipa describes tuples as unconstrained arrays.
     let pair = json!({"type": "array", "minItems": 2, "maxItems": 2, "items": {"type": "integer", "minimum": 0}});
     for schema in ["Auction", "NewAuction"] {
         api["components"]["schemas"][schema]["properties"]["increments"]["items"] = pair.clone();
@@ -129,12 +131,12 @@ fn polish(api: &mut Value) {
     }
     let roles = crate::auth::ROLES.map(|(word, _)| word);
     api["components"]["schemas"]["AccountJudgement"]["properties"]["roles"]["items"]["enum"] = json!(roles);
-    // Ways to say one thing or another: none has fields beyond its own, which the derive says of plain objects only.
+    // Variants reject unknown fields too, but utoipa derives that only for plain objects.
     let schemas = api["components"]["schemas"].as_object_mut();
     for (name, schema) in schemas.into_iter().flatten() {
         words(schema);
         if name == "ServerFrame" {
-            continue; // A newer edge may say more.
+            continue; // A newer server may add fields.
         }
         let ways = schema.get_mut("oneOf").and_then(Value::as_array_mut);
         for way in ways.into_iter().flatten() {
@@ -164,7 +166,7 @@ fn polish(api: &mut Value) {
     }
 }
 
-/// `GET /api/v1/auctions/{id}/events` is `getAuctionEvents`: by these names other languages call it.
+/// Derives an operation id: `GET /api/v1/auctions/{id}/events` becomes `getAuctionEvents`.
 fn name(method: &str, path: &str) -> String {
     let parts: Vec<&str> = path
         .trim_start_matches("/api/v1")
@@ -188,7 +190,7 @@ fn name(method: &str, path: &str) -> String {
     })
 }
 
-/// Says of all numbers in a schema how far they go: the derive writes unsigned ones as signed.
+/// Gives all integers in a schema their unsigned maximum. utoipa describes them as signed.
 fn unsigned(schema: &mut Value) {
     match schema {
         Value::Array(ways) => ways.iter_mut().for_each(unsigned),
@@ -205,7 +207,7 @@ fn unsigned(schema: &mut Value) {
     }
 }
 
-/// Bodies that are bytes, which the derive calls lists of numbers.
+/// Marks binary bodies, which utoipa describes as arrays of numbers.
 fn bytes(operation: &mut Value) {
     for body in ["/requestBody/content", "/responses/200/content"] {
         let kinds = operation.pointer_mut(body).and_then(Value::as_object_mut);
@@ -234,7 +236,7 @@ fn refusals(path: &str, operation: &mut Value) {
             response["content"] = told.clone();
         }
     }
-    // Sessions are opened by their keys: whoever comes there may have no token.
+    // The auth endpoints take a refresh token and need no bearer token.
     let signed = responses.contains_key("401") && !path.starts_with("/api/v1/auth/");
     let other = json!({"description": "Any other refusal; `code` says which.", "content": told});
     responses.insert("default".into(), other);
@@ -250,7 +252,7 @@ fn parameters(path: &str, method: &str, operation: &mut Value) {
         if parameter["name"] == "Idempotency-Key" || named && parameter["schema"]["type"] == "string" {
             parameter["schema"]["pattern"] = json!(ID);
         }
-        // Absent is absent: nobody can write `null` into an address.
+        // A URL parameter can be absent but never `null`.
         if let Some(types) = parameter["schema"]["type"].as_array() {
             let types: Vec<Value> = types.iter().filter(|kind| **kind != "null").cloned().collect();
             parameter["schema"]["type"] = types.first().cloned().unwrap_or_default();
@@ -273,21 +275,21 @@ fn parameters(path: &str, method: &str, operation: &mut Value) {
     }
 }
 
-/// The API, and the frames of the WebSocket among its schemas.
+/// The OpenAPI document. Its schemas include the WebSocket frames.
 pub(super) fn described() -> Value {
     let mut api = serde_json::to_value(Api::openapi()).unwrap_or_default();
     polish(&mut api);
     api
 }
 
-/// The API's description as JSON (`rushroom openapi`).
+/// The OpenAPI document as JSON (`rushroom openapi`).
 #[must_use]
 pub fn openapi() -> String {
     serde_json::to_string_pretty(&described()).unwrap_or_default()
 }
 
 pub(super) async fn serve() -> impl axum::response::IntoResponse {
-    // Anybody may ask, and it never changes.
+    // Built once, because the endpoint is public and the document is constant.
     static SAID: std::sync::LazyLock<String> = std::sync::LazyLock::new(openapi);
     ([(axum::http::header::CONTENT_TYPE, "application/json")], SAID.as_str())
 }
@@ -298,7 +300,7 @@ mod tests {
     use super::*;
     use crate::auctions::commands::bounds;
 
-    /// Whoever builds on the API sees in a diff what changed in it. `OPENAPI=write cargo test -p router openapi` writes it.
+    /// Makes API changes visible in diffs. `OPENAPI=write cargo test -p router openapi` regenerates the files.
     #[test]
     fn the_descriptions_are_committed() {
         for (name, said) in [("openapi", openapi()), ("asyncapi", crate::asyncapi())] {
@@ -314,7 +316,7 @@ mod tests {
         }
     }
 
-    /// `serde` lets a variant without fields have any (`Barred`, where `Barred {}` has none).
+    /// serde ignores unknown fields for a unit variant (`Barred`), but not for an empty struct variant (`Barred {}`).
     #[test]
     fn what_is_more_than_described_is_refused() {
         fn is_taken<T: serde::de::DeserializeOwned>(text: &str) -> bool {
@@ -352,7 +354,6 @@ mod tests {
         assert_eq!(names.len(), all, "{names:?}");
     }
 
-    /// A parameter that is said to stand in the path stands in it.
     #[test]
     fn places_of_parameters() {
         let api: Value = serde_json::from_str(&openapi()).unwrap();
@@ -369,7 +370,7 @@ mod tests {
         }
     }
 
-    /// A value that is so large, a text that is so long, or so many steps of a ladder.
+    /// A number, string or increment table that is exactly at `edge` for this kind of bound.
     fn reaching(bound: &str, edge: i64) -> Value {
         match bound {
             "minLength" | "maxLength" => "x".repeat(usize::try_from(edge).unwrap()).into(),
@@ -378,7 +379,7 @@ mod tests {
         }
     }
 
-    /// A field's bounds stand in the rules (`auction::terms`) and are shown here: the two say the same.
+    /// Bounds are enforced in `auction::terms` and repeated in the schema annotations.
     #[test]
     fn the_bounds_that_are_shown_are_those_that_hold() {
         let api: Value = serde_json::from_str(&openapi()).unwrap();

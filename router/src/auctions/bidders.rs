@@ -1,4 +1,4 @@
-//! Who may bid in an auction: asked for by bidders, said by its seller, moderators and operators.
+//! Bidder approval: bidders request it, and the seller, moderators and operators approve or ban them.
 
 use super::{commands::act, queries::listed};
 use crate::{
@@ -18,23 +18,23 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
 
-/// Auctions that are told at a time of somebody who is shut out everywhere.
+/// Auctions updated concurrently when a user is banned site-wide.
 const TOLD: usize = 32;
 
-/// Somebody of whom something is said.
+/// A bidder's approval status.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Bidder)]
 pub(crate) struct BidderRow {
-    /// An id.
+    /// The bidder's id.
     who: String,
     /// `asked`, `admitted` or `barred`.
     standing: &'static str,
-    /// The most that they may name; absent: whatever they like.
+    /// The bidder's bid limit. Absent if unlimited.
     #[serde(skip_serializing_if = "Option::is_none")]
     up_to: Option<u64>,
 }
 
-/// Those whom the caller may see.
+/// The bidders visible to the caller.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Bidders)]
 pub(crate) struct BiddersBody {
@@ -63,7 +63,8 @@ async fn shown(state: &Arc<State>, auction: &AuctionId, user: &User) -> Result<a
     Ok(axum::Json(BiddersBody { items }))
 }
 
-/// Of whom something is said as a bidder: all for the seller, moderators and operators, only the caller for anybody else.
+/// List bidders with an approval status. The seller, moderators and operators see all of them, and others see only
+/// themselves.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/bidders", params(("id" = String, Path)),
     responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn list(
@@ -74,7 +75,7 @@ pub(crate) async fn list(
     shown(&state, &auction, &user).await
 }
 
-/// Asks to be let in as a bidder.
+/// Request approval to bid.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/bidders", params(("id" = String, Path)),
     responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem)))]
@@ -84,7 +85,7 @@ pub(crate) async fn ask(
     Signed(user): Signed,
     key: Key,
 ) -> Result<axum::Json<BiddersBody>, Problem> {
-    // Asked again, or let in already, it would change nothing, and be kept for as long as the auction.
+    // A redundant request would change nothing, but would be stored for the lifetime of the auction.
     let before = shown(&state, &auction, &user).await?;
     let own = before.items.iter().find(|row| row.who == user.id.as_str());
     if own.is_some_and(|row| row.standing != "barred") {
@@ -94,24 +95,24 @@ pub(crate) async fn ask(
     shown(&state, &auction, &user).await
 }
 
-/// What is said of a bidder.
+/// A bidder's new status.
 #[derive(Deserialize, ToSchema)]
 #[serde(tag = "standing", rename_all = "snake_case", deny_unknown_fields)]
 #[schema(as = BidderStanding)]
 pub(crate) enum Said {
-    /// They may bid.
+    /// The bidder may bid.
     Admitted {
-        /// The most that they may name; absent: whatever they like.
+        /// The bid limit. Absent if unlimited.
         #[schema(value_type = Option<u64>, maximum = 1_000_000_000_000_000_u64)]
         up_to: Option<Amount>,
     },
-    /// They may neither bid, nor ask, nor write in the chat.
+    /// The bidder may not bid, request approval or chat.
     Barred {},
-    /// Nothing any more.
+    /// Clears the status.
     None {},
 }
 
-/// Lets a bidder in, or shuts them out. What they bid before stays.
+/// Approve or ban a bidder. Earlier bids stay valid.
 #[utoipa::path(put, path = "/api/v1/auctions/{id}/bidders/{who}", request_body = Said,
     params(("id" = String, Path), ("who" = String, Path)),
     responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 403, body = Problem),
@@ -140,9 +141,9 @@ pub(crate) async fn say(
     shown(&state, &auction, &user).await
 }
 
-/// An operator's word on somebody, in every auction that isn't over: their tokens are good for a while yet.
+/// Bans or unbans a user in every active auction, because the user's tokens may stay valid for a while.
 pub(crate) async fn everywhere(state: &Arc<State>, user: &User, who: &Id, barred: bool) -> Result<(), Problem> {
-    // Not what somebody was told a moment ago: an auction may have begun since.
+    // Bypass the cache, which may lack an auction that just started.
     *state.listed.lock().await = None;
     let listed = listed(state).await?;
     let mut tellings = Vec::new();
@@ -164,7 +165,7 @@ pub(crate) async fn everywhere(state: &Arc<State>, user: &User, who: &Id, barred
         tellings.push(async move { state.submit(command).await });
     }
     let told: Vec<Result<auction::Verdict, Problem>> = stream::iter(tellings).buffer_unordered(TOLD).collect().await;
-    // Refused: it closed meanwhile, or it went live by rules that know of nobody who is shut out.
+    // A rejection is fine: the auction has closed, or runs under a rules version without bans.
     let untold = told.iter().filter(|verdict| verdict.is_err()).count() + listed.missing.len();
     if untold == 0 {
         return Ok(());

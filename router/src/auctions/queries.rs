@@ -1,4 +1,4 @@
-//! What is asked of auctions: lists, one, its events, its export, its chat.
+//! Endpoints that read auctions: the list, one auction, its events, its export and its recent chat.
 
 use crate::{
     auth::User,
@@ -27,31 +27,31 @@ use std::{
 };
 use utoipa::{IntoParams, ToSchema};
 
-/// A query that isn't understood is a problem like any other.
+/// Converts a malformed query string into a problem response.
 pub(crate) fn query<T>(query: Result<Query<T>, QueryRejection>) -> Result<T, Problem> {
     query
         .map(|Query(q)| q)
         .map_err(|why| Problem::edge(EdgeCode::BadRequest).because(why.body_text()))
 }
 
-/// As much as is asked for, within what the node gives.
 fn page_size(state: &State, asked: Option<u32>, usual: usize) -> usize {
     asked
         .map_or(usual, |asked| asked as usize)
         .clamp(1, state.options.page_max)
 }
 
-/// Which auctions.
+/// Filter and pagination.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct ListQuery {
-    /// Comma-separated: `live` (with paused), `scheduled`, `closed`, `draft` (the caller's own). Default: all but drafts.
+    /// Comma-separated: `live` (includes paused), `scheduled`, `closed`, `draft` (the caller's own). The default is all
+    /// but drafts.
     #[param(pattern = "^$|^(live|scheduled|draft|closed)(,(live|scheduled|draft|closed))*$")]
     state: Option<String>,
-    /// Only this seller's.
+    /// Only this seller's auctions.
     seller: Option<String>,
     limit: Option<u32>,
-    /// `next` of the page before.
+    /// The previous page's `next`.
     cursor: Option<String>,
 }
 
@@ -60,21 +60,21 @@ pub(crate) struct ListQuery {
 #[schema(as = AuctionPage)]
 pub(crate) struct Page {
     items: Vec<AuctionBody>,
-    /// Ask again with it as `cursor`; `null`: that was all.
+    /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
-    /// Shards that gave no answer: their auctions are missing.
+    /// Shards that did not respond. Their auctions are missing.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     missing: Vec<u32>,
 }
 
-/// Groups of a list, in their order.
+/// The sections of the list, in order.
 const GROUPS: [&str; 4] = ["live", "scheduled", "draft", "closed"];
 
-/// The last of them: it grows for ever, and is read a page at a time.
+/// Index of the last section, which is unbounded and is read page by page.
 const CLOSED: usize = 3;
-/// Auctions that are over and looked at for one page of a seller's: such a page may hold less than it could.
+/// Closed auctions scanned per page when filtering by seller. Such a page may be short.
 const SCAN: usize = 200;
-/// Pages of what is over that are gathered at once.
+/// Pages of closed auctions that may be read concurrently.
 pub(crate) const PAGES: usize = 16;
 
 fn group(phase: Phase) -> usize {
@@ -86,7 +86,7 @@ fn group(phase: Phase) -> usize {
     }
 }
 
-/// Auctions: what is live first, then what comes, then what is over.
+/// List auctions: live first, then scheduled, then closed.
 #[utoipa::path(get, path = "/api/v1/auctions", params(ListQuery),
     responses((status = 200, body = Page), (status = 400, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn list(
@@ -105,7 +105,7 @@ pub(crate) async fn list(
             groups[known.ok_or_else(|| bad("state: live, scheduled, draft, closed"))?] = true;
         }
     }
-    // What isn't over is gathered once for all who ask: a crowd behind one address may have it.
+    // Active auctions come from a shared cache and need no limit, which matters for many users behind one address.
     if groups[CLOSED] {
         state.limit_read(peer, caller.as_ref())?;
     }
@@ -141,7 +141,7 @@ pub(crate) async fn list(
                 more = true;
                 break;
             }
-            // The list goes on after what was looked at, whether or not it could be read.
+            // The cursor advances past unreadable auctions too.
             last = Some((CLOSED, id.clone()));
             match view {
                 Some(view) => page.extend((sold_by(view) && may(view)).then(|| view.clone())),
@@ -157,7 +157,7 @@ pub(crate) async fn list(
     Ok(axum::Json(Page { items, next, missing }))
 }
 
-/// A place in a list: group and id.
+/// Decodes a cursor into a section and an id.
 fn cursor(text: &str) -> Option<(usize, Id)> {
     let text = String::from_utf8(URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
     let (group, id) = text.split_once(':')?;
@@ -169,20 +169,19 @@ pub(crate) fn body(state: &State, view: &AuctionView) -> AuctionBody {
     AuctionBody::of(view, shard.0, state.ports.shards.clock(shard).map(|c| c.now))
 }
 
-/// The first auctions of all shards that are over, after one, in order of id, at most so many. The same page is gathered at most once
-/// in `list_cache_ms`.
+/// Returns a page of closed auctions from all shards, sorted by id and cached for `list_cache_ms`.
 async fn over(state: &Arc<State>, after: Option<Id>, many: usize) -> Over {
     let fresh = Duration::from_millis(state.options.list_cache_ms);
     let gathering = async {
-        // Never closed; a permit that isn't given is nothing to fail for.
+        // The semaphore is never closed.
         let _turn = state.gatherings.acquire().await.ok();
         gather_over(state, after.as_ref(), many).await
     };
     state.over.get((after.clone(), many), fresh, gathering).await
 }
 
-/// Ids first, which cost nothing, and one more than wanted: whether there are more is known before anything can fail to be read.
-/// Then what is shown of those that are on the page.
+/// Fetches the ids first, with one extra to learn whether another page follows, and then reads only the auctions on the
+/// page.
 async fn gather_over(state: &Arc<State>, after: Option<&Id>, many: usize) -> Over {
     let ask = |shard| async move {
         let shards = &state.ports.shards;
@@ -218,7 +217,7 @@ async fn gather_over(state: &Arc<State>, after: Option<&Id>, many: usize) -> Ove
     }
 }
 
-/// All auctions of all shards that aren't over, gathered at most once in `list_cache_ms`.
+/// Returns the auctions of all shards that are not closed, cached for `list_cache_ms`.
 pub(crate) async fn listed(state: &Arc<State>) -> Result<Listed, Problem> {
     let mut cache = state.listed.lock().await;
     let fresh = Duration::from_millis(state.options.list_cache_ms);
@@ -256,7 +255,7 @@ pub(crate) async fn listed(state: &Arc<State>) -> Result<Listed, Problem> {
     Ok(listed)
 }
 
-/// One of them, if it is live or to come.
+/// Finds a live or scheduled auction in the list.
 pub(crate) fn going_on<'l>(listed: &'l Listed, id: &Id) -> Option<&'l AuctionView> {
     [Phase::Live, Phase::Scheduled].into_iter().find_map(|phase| {
         let order = |view: &AuctionView| (group(view.phase), &view.id).cmp(&(group(phase), id));
@@ -264,15 +263,15 @@ pub(crate) fn going_on<'l>(listed: &'l Listed, id: &Id) -> Option<&'l AuctionVie
     })
 }
 
-/// How fresh.
+/// Read consistency.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct OneQuery {
-    /// Any replica that has at least this version will do; without it the read is linearizable.
+    /// Allows any replica that has at least this version. Without it the read is linearizable.
     at_least: Option<u64>,
 }
 
-/// An auction as this caller may see it.
+/// Reads an auction and checks that the caller may see it.
 pub(crate) async fn seen(
     state: &State,
     auction: &AuctionId,
@@ -283,7 +282,7 @@ pub(crate) async fn seen(
     state.let_in(auction, fresh, |view| may_see(view, user)).await
 }
 
-/// One auction.
+/// Get an auction.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}", params(("id" = String, Path), OneQuery),
     responses((status = 200, body = AuctionBody, headers(("etag" = String, description = "For `If-Match` of an edit, and `If-None-Match`"))),
         (status = 304), (status = 404, body = Problem)))]
@@ -306,18 +305,18 @@ pub(crate) async fn one(
     Ok(([(header::ETAG, tag)], axum::Json(body(&state, &view))).into_response())
 }
 
-/// Names one version of an auction: of its definition, and of all that happened since it is live.
+/// The ETag: the definition's version and the latest event's sequence number.
 pub(crate) fn tag(view: &AuctionView) -> String {
     format!("\"{}.{}\"", view.version, view.seq)
 }
 
-/// Which events.
+/// Range and read consistency.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct EventsQuery {
     after: Option<u64>,
     limit: Option<u32>,
-    /// Any replica that has at least this version will do; without it nothing that has happened is missing.
+    /// Allows any replica that has at least this version. Without it the read is linearizable.
     at_least: Option<u64>,
 }
 
@@ -325,11 +324,11 @@ pub(crate) struct EventsQuery {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct EventPage {
     items: Vec<EventBody>,
-    /// Ask again with it as `after`; `null`: that was all.
+    /// The `after` value of the next page, or `null` on the last page.
     next: Option<u64>,
 }
 
-/// An auction's events, oldest first.
+/// List an auction's events, oldest first.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/events", params(("id" = String, Path), EventsQuery),
     responses((status = 200, body = EventPage), (status = 404, body = Problem)))]
 pub(crate) async fn events(
@@ -350,19 +349,19 @@ pub(crate) async fn events(
     }))
 }
 
-/// Which replica.
+/// The replica to export from.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct ExportQuery {
-    /// `local`: this node's own replica, whatever it has.
+    /// `local` exports this node's replica, even if it is stale.
     #[param(pattern = "^local$")]
     replica: Option<String>,
 }
 
-/// Events in one page of an export.
+/// Events per read during an export.
 const EXPORT_PAGE: usize = 500;
 
-/// An auction whole, for `rushroom verify`: JSON Lines, first the auction, then each event.
+/// Export an auction for `rushroom verify`, as JSON Lines: the auction, followed by each event.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/export", params(("id" = String, Path), ExportQuery),
     responses((status = 200, content_type = "application/jsonl"), (status = 404, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn export(
@@ -394,7 +393,7 @@ pub(crate) async fn export(
     } else {
         Vec::new()
     };
-    // The first page before the answer begins: what fails until then is a problem, not a broken stream.
+    // Read the first page before responding, so that an early failure is an error response and not a broken stream.
     let export = Export {
         state,
         auction,
@@ -425,8 +424,8 @@ pub(crate) async fn export(
     Ok(([(header::CONTENT_TYPE, "application/jsonl")], Body::from_stream(whole)).into_response())
 }
 
-/// The first line of an export: the auction without what its events can't bear out (where it lies, what time it is, who
-/// takes the video in at the moment); and where its history was cut, if it was.
+/// The export's first line: the auction without the fields that its events cannot prove (such as shard, time and
+/// stream), the revealed maximum bids, and the points where its history was truncated.
 fn head(state: &State, view: &AuctionView) -> serde_json::Value {
     let mut auction = serde_json::json!(body(state, view));
     if let Some(fields) = auction.as_object_mut() {
@@ -457,7 +456,7 @@ struct Export {
     state: Arc<State>,
     auction: AuctionId,
     shard: ShardId,
-    /// Only this node's replica.
+    /// Set to read only from this node's replica.
     me: Option<NodeId>,
     upto: u64,
 }
@@ -475,7 +474,7 @@ impl Export {
     }
 }
 
-/// Which replica spoke, and how far it was: from the node's own status.
+/// The trailer of a local export: the replica's node, term and applied index.
 async fn replica(state: &State, me: NodeId, shard: ShardId) -> serde_json::Value {
     let status = state.ports.admin.status().await;
     let of_shard = status["shards"]
@@ -495,13 +494,13 @@ fn lines(events: &[Arc<Event>]) -> Vec<u8> {
     events.iter().flat_map(|e| line(&EventBody::from(&**e))).collect()
 }
 
-/// The newest lines of chat.
+/// Recent chat messages.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ChatPage {
     items: Vec<ChatBody>,
 }
 
-/// The newest 50 lines of an auction's chat.
+/// Get the latest 50 messages of an auction's chat.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat", params(("id" = String, Path)),
     responses((status = 200, body = ChatPage), (status = 404, body = Problem)))]
 pub(crate) async fn chat(

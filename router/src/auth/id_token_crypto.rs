@@ -1,7 +1,7 @@
-//! Tokens of others, which prove somebody who signs in (`signin::oidc`): `ring` verifies them for `jsonwebtoken`, whose own choices would each
+//! A `jsonwebtoken` crypto provider backed by `ring`, for verifying OIDC ID tokens. Its built-in providers would each
 //! link another crypto library.
 //!
-//! RS256, ES256 and EdDSA are what providers sign with. Our own tokens don't come by here (`own`).
+//! Supports RS256, ES256 and EdDSA. The cluster's own tokens are verified in `signing_key`.
 
 use jsonwebtoken::crypto::{CryptoProvider, JwtSigner, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::{ErrorKind, Result};
@@ -17,7 +17,7 @@ static PROVIDER: CryptoProvider = CryptoProvider {
     key_utils: KeyUtils::new_unimplemented(),
 };
 
-/// Makes `jsonwebtoken` verify by this file, in the whole process. To be called before its first use; again is harmless.
+/// Installs the provider for the whole process. Call it before the first use of `jsonwebtoken`. Idempotent.
 pub(crate) fn install() {
     let _ = PROVIDER.install_default();
 }
@@ -26,7 +26,7 @@ struct Verifies(Algorithm, DecodingKey);
 
 impl Verifier<Vec<u8>> for Verifies {
     fn verify(&self, message: &[u8], signature: &Vec<u8>) -> std::result::Result<(), signature::Error> {
-        // The token says which algorithm, the key says of which kind it is: only both together count.
+        // The token's algorithm must match the key's type, to prevent algorithm confusion.
         let verified = match (self.0, self.1.kind()) {
             (Algorithm::RS256, DecodingKeyKind::RsaModulusExponent { n, e }) => RsaPublicKeyComponents {
                 n: plain(n),
@@ -45,7 +45,7 @@ impl Verifier<Vec<u8>> for Verifies {
     }
 }
 
-/// A number without leading zeros: some issuers write them, `ring` takes none.
+/// Strips leading zeros, which some issuers include and `ring` rejects.
 fn plain(number: &[u8]) -> &[u8] {
     let first = number.iter().position(|byte| *byte != 0).unwrap_or(number.len());
     &number[first..]
@@ -57,7 +57,7 @@ impl JwtVerifier for Verifies {
     }
 }
 
-/// Ours are signed by `own`.
+/// This provider only verifies.
 fn signer(_: &Algorithm, _: &EncodingKey) -> Result<Box<dyn JwtSigner>> {
     Err(ErrorKind::InvalidAlgorithm.into())
 }

@@ -1,17 +1,14 @@
-//! Tokens: who someone is and what they may, signed by the cluster and verified by key alone.
+//! Access tokens: JWTs signed with Ed25519 that carry a user's id and roles.
 //!
-//! A token is a JWT signed with Ed25519. Every node derives the same key from the cluster's secret, so any edge verifies
-//! what any other signed and a reconnect storm reaches no store. The header's `kid` picks the key (rotation: old secrets
-//! verify, the newest signs); the algorithm is never taken from the token.
+//! Every node derives the same key from the cluster secret, so any edge verifies any token without a lookup. The
+//! header's `kid` selects the key: after a rotation the newest key signs and the old ones still verify. The algorithm
+//! is fixed and never taken from the token.
 //!
-//! A stream key (`stream_key`) is a token too, but for another audience: nothing takes it for a person's.
-//!
-//! Whoever has an account gets tokens that last for minutes, and a key to the next one (`keys`). Whom we know is told by `signin`.
-//!
-//! Somebody who is shut out, or signs out everywhere, has no token from then on (`denied`) at the edges that heard of it; elsewhere tokens end
-//! by themselves.
-//!
-//! Deliberately absent: `SYSTEM`, which can't be spoken by any token.
+//! - Registered users log in through `login` and get short-lived access tokens plus a `refresh_token`.
+//! - A ban or a global logout puts the user on the `revocation` list. On edges that miss it, tokens last until they
+//!   expire.
+//! - A `stream_key` is a JWT with a different audience and is never accepted as an access token.
+//! - No token can carry the `SYSTEM` right.
 
 mod id_token_crypto;
 pub(crate) mod login;
@@ -36,28 +33,28 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Who our tokens are for; a token of another service is foreign even if its key were ours.
+/// The issuer and audience of access tokens. Other audiences are rejected even if the signature is valid.
 const AUDIENCE: &str = "rushroom";
-/// A token's header and claims are a few hundred bytes; nothing longer is looked at.
+/// Longer tokens are rejected unparsed. Real ones take a few hundred bytes.
 const TOKEN_MAX: usize = 2_048;
-/// Good tokens that are remembered, some 10 MB.
+/// Capacity of the cache of verified tokens, about 10 MB.
 const KNOWN_MAX: usize = 20_000;
 
-/// A person, as a token proves them.
+/// An authenticated user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct User {
-    /// Who.
+    /// The account or guest id.
     pub id: Id,
-    /// Shown name.
+    /// Display name.
     pub name: String,
-    /// What they may.
+    /// The rights that the token grants.
     pub rights: Rights,
-    /// Until when, unix ms.
+    /// The token's expiry in Unix time.
     pub expires_at_ms: u64,
 }
 
 impl User {
-    /// As the author of a command.
+    /// This user as the author of a command.
     #[must_use]
     pub fn actor(&self) -> Actor {
         Actor {
@@ -66,25 +63,25 @@ impl User {
         }
     }
 
-    /// Operators and auditors see what is others' affair.
+    /// Whether the user is an operator or an auditor, who may read other users' data.
     pub(crate) fn oversees(&self) -> bool {
         self.rights.has(Rights::OPERATOR) || self.rights.has(Rights::AUDITOR)
     }
 
-    /// The words for what they may.
+    /// The names of the user's roles.
     #[must_use]
     pub fn roles(&self) -> Vec<&'static str> {
         roles(self.rights)
     }
 }
 
-/// The words for rights.
+/// Converts rights to role names.
 pub(crate) fn roles(rights: Rights) -> Vec<&'static str> {
     let held = ROLES.iter().filter(|(_, right)| rights.has(*right));
     held.map(|(word, _)| *word).collect()
 }
 
-/// The rights for words; none: one of them isn't such a word.
+/// Converts role names to rights. `None` if a name is unknown.
 pub(crate) fn rights(words: &[String]) -> Option<Rights> {
     words.iter().try_fold(Rights::default(), |all, word| {
         let (_, right) = ROLES.iter().find(|(known, _)| known == word)?;
@@ -92,7 +89,7 @@ pub(crate) fn rights(words: &[String]) -> Option<Rights> {
     })
 }
 
-/// Roles as they are spelled in tokens. `SYSTEM` is missing on purpose.
+/// Role names in tokens. `SYSTEM` is deliberately omitted.
 pub(crate) const ROLES: [(&str, Rights); 6] = [
     ("member", Rights::MEMBER),
     ("bidder", Rights::BIDDER),
@@ -102,16 +99,16 @@ pub(crate) const ROLES: [(&str, Rights); 6] = [
     ("auditor", Rights::AUDITOR),
 ];
 
-/// Why a token was refused: for logs and tests, the caller only learns `auth`.
+/// Why a token was rejected. The error code is `auth` in every case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// Not three base64 parts, or not our claims.
+    /// Not a JWT, or its claims are invalid.
     #[error("malformed")]
     Malformed,
-    /// Signed with no algorithm, or another than ours.
+    /// The algorithm is not EdDSA.
     #[error("wrong algorithm")]
     Algorithm,
-    /// No key of ours has that `kid`.
+    /// The `kid` matches no key.
     #[error("unknown key")]
     UnknownKey,
     /// The signature doesn't match.
@@ -120,13 +117,13 @@ pub enum Refused {
     /// Past its `exp`.
     #[error("expired")]
     Expired,
-    /// For someone else's service.
+    /// The issuer or audience is wrong.
     #[error("wrong audience")]
     Audience,
-    /// Its person was shut out since, or has signed out everywhere.
+    /// The user was banned or logged out everywhere after the token was issued.
     #[error("signed out")]
     Denied,
-    /// Good for publishing, and asked for something else.
+    /// A stream key was used for something other than publishing.
     #[error("a stream key is good for publishing only")]
     StreamKey,
 }
@@ -140,10 +137,10 @@ struct Claims {
     roles: Vec<String>,
     iat: u64,
     exp: u64,
-    /// It ends so many ms after `exp`: by its end is known whether it was made before somebody signed out, or after.
+    /// The milliseconds of `exp`. Revocation needs them to tell whether a token was issued before or after a logout.
     #[serde(default)]
     ms: u64,
-    /// Of a stream key: the one auction that it opens.
+    /// For a stream key, the auction that it is restricted to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     auction: Option<String>,
 }
@@ -168,24 +165,24 @@ impl Claims {
     }
 }
 
-/// Signs and verifies.
+/// Signs and verifies tokens.
 pub struct Tokens {
-    /// Replaced as a whole: what a key has proven goes with it.
+    /// Replaced as a whole, so that a rotation also clears the cache of verified tokens.
     ring: ArcSwap<Ring>,
     ttl_ms: u64,
     denied: revocation::Denied,
 }
 
-/// What is believed for now.
+/// The currently accepted keys.
 struct Ring {
-    /// The newest signs.
+    /// The first key signs.
     keys: Vec<Key>,
-    /// Tokens that were found good, whole: a signature costs some 15 µs, looking here less than one.
+    /// Verified tokens. A signature check takes about 15 µs and a lookup less than 1 µs.
     known: Mutex<HashMap<Box<str>, User>>,
 }
 
 impl Tokens {
-    /// Keys from the options' secrets.
+    /// Derives the keys from the configured secrets.
     #[must_use]
     pub fn new(options: &Options) -> Tokens {
         Tokens {
@@ -195,18 +192,18 @@ impl Tokens {
         }
     }
 
-    /// From now on the first of these signs, and tokens of all of them are good.
+    /// Rotates the keys: the first secret signs, and all of them verify.
     pub(crate) fn replace(&self, secrets: &[Secret]) {
         self.ring.store(Arc::new(Ring::of(secrets)));
     }
 
-    /// A token for a person, and when it ends (unix ms). `None` only if signing itself fails.
+    /// Issues an access token with the default lifetime. `None` only if signing fails.
     #[must_use]
     pub fn mint(&self, id: &Id, name: &str, rights: Rights) -> Option<(String, User)> {
         self.mint_for(id, name, rights, self.ttl_ms)
     }
 
-    /// The same, good for so long.
+    /// Issues an access token with a given lifetime.
     pub(crate) fn mint_for(&self, id: &Id, name: &str, rights: Rights, ttl_ms: u64) -> Option<(String, User)> {
         let user = User {
             id: id.clone(),
@@ -218,7 +215,7 @@ impl Tokens {
         Some((token, user))
     }
 
-    /// When a token that is made now ends.
+    /// The expiry of a token issued now with the default lifetime.
     fn end_ms(&self) -> u64 {
         wall_ms() + self.ttl_ms
     }
@@ -243,29 +240,29 @@ impl Tokens {
         token
     }
 
-    /// The keys that verify our tokens (RFC 7517), newest first.
+    /// The public keys as a JWK set (RFC 7517), newest first.
     pub(crate) fn jwks(&self) -> serde_json::Value {
         let key = |key: &Key| serde_json::json!({"kty": "OKP", "crv": "Ed25519", "use": "sig", "alg": "EdDSA", "kid": key.kid, "x": key.public()});
         let keys: Vec<_> = self.ring.load().keys.iter().map(key).collect();
         serde_json::json!({ "keys": keys })
     }
 
-    /// Tokens of a person that end then, or before, are worth nothing any more.
+    /// Revokes a user's tokens that expire at or before `until_ms`.
     pub(crate) fn deny(&self, person: &Id, until_ms: u64) {
         self.denied.add(person, until_ms);
     }
 
-    /// Of whom that is known, and until when.
+    /// The active revocations.
     pub(crate) fn denied(&self) -> Vec<(Id, u64)> {
         self.denied.all()
     }
 
-    /// Whether what proved somebody is worth nothing any more.
+    /// Whether the token that authenticated `user` has since expired or been revoked.
     pub(crate) fn is_over(&self, user: &User) -> bool {
         user.expires_at_ms <= wall_ms() || self.denied.holds(user)
     }
 
-    /// Who this token proves.
+    /// Verifies an access token.
     pub fn verify(&self, token: &str) -> Result<User, Refused> {
         let user = self.proven(token)?;
         if self.denied.holds(&user) {
@@ -299,7 +296,7 @@ impl Ring {
         }
     }
 
-    /// What a token says, whichever of our audiences it is for, if we signed it and it hasn't ended.
+    /// Checks signature, issuer and expiry. Accepts both access tokens and stream keys.
     fn claims(&self, token: &str) -> Result<Claims, Refused> {
         if token.len() > TOKEN_MAX {
             return Err(Refused::Malformed);
@@ -322,7 +319,7 @@ impl Ring {
     }
 }
 
-/// In words, for logs.
+/// Describes an ID token error for the log.
 pub(crate) fn why_not(error: &jsonwebtoken::errors::Error) -> &'static str {
     match reason(error) {
         Refused::Expired => "expired",
@@ -344,7 +341,7 @@ fn reason(error: &jsonwebtoken::errors::Error) -> Refused {
     }
 }
 
-/// Wall time, unix ms: for what people read and for token lives only.
+/// Unix time in milliseconds. For display and token lifetimes only, never for auction timing.
 pub(crate) fn wall_ms() -> u64 {
     SystemTime::now()
         .duration_since(UNIX_EPOCH)
@@ -375,7 +372,7 @@ mod tests {
         .0
     }
 
-    /// A token with this header and these claims, signed by the key of `secret` whatever the header says.
+    /// Signs a token with the key of `secret`, whatever algorithm the header claims.
     fn forged(secret: &[u8], header: serde_json::Value, claims: serde_json::Value) -> String {
         let body = format!(
             "{}.{}",
@@ -428,7 +425,7 @@ mod tests {
         assert!(ours.verify(&mint(&ours)).is_ok());
     }
 
-    /// what | token | why
+    /// description | token | expected error
     #[rustfmt::skip]
     fn not_ours(ours: &Tokens) -> Vec<(&'static str, String, Refused)> {
         let kid = ours.ring.load().keys[0].kid.clone();

@@ -1,14 +1,13 @@
-//! Keys to the next token: what a browser keeps for as long as somebody stays signed in (a refresh token).
+//! Single-use, rotating refresh tokens (called `key` in the API).
 //!
-//! A key says whose session it opens and which turn of it, under the cluster's seal. The account's shard knows the turn that is
-//! good (`auction::people`): a key opens once, and gives the next one. It is no token: it proves nobody anywhere else.
+//! A token is a signed triple of account, session and rotation counter. The account's shard stores the current counter
+//! and increments it on each use. A refresh token is never accepted as an access token.
 
 use super::signer::Seals;
 use auction::Id;
 
 const USE: &str = "session";
 
-/// What a key opens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SessionKey {
     pub(crate) person: Id,

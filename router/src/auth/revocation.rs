@@ -1,7 +1,7 @@
-//! People who were shut out, or have signed out everywhere: their tokens are worth nothing before they end.
+//! The list of users whose access tokens were revoked by a ban or a global logout.
 //!
-//! A token has no number of its own; when it ends tells when it was made. So what is known of a person is the latest end that no good token
-//! has any more, and that it may be forgotten then.
+//! Tokens have no id, but a token's expiry implies when it was issued. An entry therefore holds the latest expiry that
+//! is revoked, and can be dropped at that time.
 //!
 //! An entry is never evicted before it expires, because that would make revoked tokens valid again. The map is bounded by
 //! the number of accounts that were revoked within one token lifetime.
@@ -16,7 +16,7 @@ use std::{
 
 #[derive(Default)]
 pub(super) struct Denied {
-    /// There is somebody: it is asked with each call, and there hardly ever is.
+    /// Lets every request skip the lock in the common case that nothing was ever revoked.
     any: AtomicBool,
     until_ms: Mutex<HashMap<Id, u64>>,
 }
@@ -39,7 +39,7 @@ impl Denied {
         self.any.store(true, Ordering::Relaxed);
     }
 
-    /// Those whom it still concerns.
+    /// The entries that have not expired.
     pub(super) fn all(&self) -> Vec<(Id, u64)> {
         let (denied, now_ms) = (self.until_ms.lock(), wall_ms());
         let lasting = denied.iter().filter(|(_, until_ms)| **until_ms > now_ms);

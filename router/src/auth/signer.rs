@@ -1,8 +1,8 @@
-//! Seals: texts that only the cluster can have written, and values that only it can derive from them.
+//! HMAC-SHA256 signatures for values that round-trip through clients, and values derived from them.
 //!
-//! The key comes from the cluster's token secret, so every edge opens what any other has sealed. After a rotation old
-//! secrets still open, and the newest seals. Each use has its name in the seal: a text that was sealed for one is worth
-//! nothing for another.
+//! The key is derived from the cluster secret, so any edge verifies what another signed. After a rotation the newest
+//! key signs and the old ones still verify. Every signature covers a purpose string, so a value signed for one purpose
+//! is invalid for another.
 
 use crate::options::{Options, Secret};
 use arc_swap::ArcSwap;
@@ -10,10 +10,10 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use ring::hmac;
 use std::sync::Arc;
 
-/// The keys of a cluster, newest first.
+/// Holds the cluster's keys, newest first.
 pub(crate) struct Seals(ArcSwap<Vec<hmac::Key>>);
 
-/// What a text was sealed with: others are derived with the same.
+/// A verified value and the key that signed it.
 pub(crate) struct Opened<'a> {
     pub(crate) text: &'a str,
     key: hmac::Key,
@@ -24,12 +24,12 @@ impl Seals {
         Seals(ArcSwap::from_pointee(keys(&options.secrets())))
     }
 
-    /// From now on the first of these seals, and all of them open.
+    /// Rotates the keys: the first secret signs, and all of them verify.
     pub(crate) fn replace(&self, secrets: &[Secret]) {
         self.0.store(Arc::new(keys(secrets)));
     }
 
-    /// `text.SEAL`. The text must have no control characters; it isn't hidden.
+    /// Returns `text.SIGNATURE`. The text is not encrypted and must not contain control characters.
     pub(crate) fn seal(&self, what: &str, text: &str) -> String {
         self.0
             .load()
@@ -37,7 +37,7 @@ impl Seals {
             .map_or_else(String::new, |key| format!("{text}.{}", derive(key, what, text)))
     }
 
-    /// The text of what `seal` gave for the same use.
+    /// Verifies a value that was signed for the same purpose.
     pub(crate) fn open<'a>(&self, what: &str, sealed: &'a str) -> Option<Opened<'a>> {
         let (text, seal) = sealed.rsplit_once('.')?;
         let seal = URL_SAFE_NO_PAD.decode(seal).ok()?;
@@ -48,7 +48,7 @@ impl Seals {
 }
 
 impl Opened<'_> {
-    /// Another value that belongs to the text: 43 letters, digits, `-` and `_`.
+    /// Derives a secret value from the text, as 43 base64url characters.
     pub(crate) fn derive(&self, what: &str) -> String {
         derive(&self.key, what, self.text)
     }
@@ -57,7 +57,7 @@ impl Opened<'_> {
 fn keys(secrets: &[Secret]) -> Vec<hmac::Key> {
     let key = |secret: &Secret| {
         let master = hmac::Key::new(hmac::HMAC_SHA256, &secret.0);
-        // Apart from what signs tokens.
+        // Domain separation from the key that signs JWTs.
         hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&master, b"rushroom seals 1").as_ref())
     };
     secrets.iter().map(key).collect()

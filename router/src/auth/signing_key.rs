@@ -1,8 +1,8 @@
-//! The cluster's keys for its own tokens.
+//! The Ed25519 key that signs and verifies the cluster's JWTs.
 //!
-//! **Checked by signing again.** An Ed25519 signature has no chance in it: the same key and the same words give the same 64 bytes. Every node has
-//! the key, so a token is ours exactly if we would write it like this. That is a quarter of the work of a verification by the public half
-//! (docs/design/edge.md), which is for everybody else (`/.well-known/jwks.json`).
+//! **A token is verified by signing it again.** Ed25519 is deterministic and every node has the private key, so a token
+//! is valid exactly if the signatures are equal. This takes a quarter of the time of public-key verification
+//! (`docs/design/edge.md`), which third parties can do with `/.well-known/jwks.json`.
 
 use crate::options::Secret;
 use aws_lc_rs::{
@@ -13,13 +13,13 @@ use aws_lc_rs::{
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 
 pub(super) struct Key {
-    /// Its short name, in each token's header.
+    /// The key id in each token's header.
     pub(super) kid: String,
     pair: Ed25519KeyPair,
 }
 
 impl Key {
-    /// `None` doesn't happen: any 32 bytes are a seed.
+    /// Never `None` in practice, because any 32 bytes are a valid seed.
     pub(super) fn of(secret: &Secret) -> Option<Key> {
         let pair = Ed25519KeyPair::from_seed_unchecked(&secret.0).ok()?;
         let named = digest(&SHA256, pair.public_key().as_ref());
@@ -27,12 +27,12 @@ impl Key {
         Some(Key { kid, pair })
     }
 
-    /// The public half as the `x` of a JWK (RFC 8037).
+    /// The public key as the `x` of a JWK (RFC 8037).
     pub(super) fn public(&self) -> String {
         URL_SAFE_NO_PAD.encode(self.pair.public_key())
     }
 
-    /// A token with these claims (JSON). `None` only if signing itself fails.
+    /// Builds a JWT from JSON claims. `None` only if signing fails.
     pub(super) fn sign(&self, claims: &[u8]) -> Option<String> {
         let header = format!(r#"{{"typ":"JWT","alg":"EdDSA","kid":"{}"}}"#, self.kid);
         let mut token = URL_SAFE_NO_PAD.encode(header) + ".";
@@ -43,12 +43,12 @@ impl Key {
         Some(token)
     }
 
-    /// What a token claims (JSON), if this key has signed it.
+    /// Returns the token's JSON claims if this key signed it.
     pub(super) fn claims(&self, token: &str) -> Option<Vec<u8>> {
         let (message, signature) = token.rsplit_once('.')?;
         let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
         let ours = self.pair.try_sign(message.as_bytes()).ok()?;
-        // Whoever could measure how much of it is right could guess the rest.
+        // Compare in constant time, so that timing cannot reveal a valid signature.
         verify_slices_are_equal(ours.as_ref(), &signature).ok()?;
         URL_SAFE_NO_PAD.decode(message.split_once('.')?.1).ok()
     }

@@ -1,7 +1,7 @@
-//! Stream keys: tokens for encoders, good for publishing to one auction and for nothing else.
+//! Stream keys: JWTs that allow an encoder to publish to one auction and nothing else.
 //!
-//! What is pasted into an encoder stays in its settings, and in every copy of them; a seller's own token there would open all that
-//! the seller may do. A key is for an audience of its own, so whoever verifies people refuses it, an older node too.
+//! An encoder keeps its credential in its settings, where a seller's access token would expose all of the seller's
+//! rights. A stream key has its own audience, so access token verification rejects it, even on older nodes.
 
 use super::{Refused, Tokens, User};
 use auction::{AuctionId, Id, Rights};
@@ -9,7 +9,7 @@ use auction::{AuctionId, Id, Rights};
 pub(super) const AUDIENCE: &str = "rushroom-publish";
 
 impl Tokens {
-    /// A key for this seller's auction, and when it ends (unix ms). `None` only if signing itself fails.
+    /// Issues a stream key and returns it with its expiry in Unix milliseconds. `None` only if signing fails.
     pub(crate) fn mint_stream_key(&self, seller: &User, auction: &AuctionId) -> Option<(String, u64)> {
         let publisher = User {
             rights: Rights::SELLER,
@@ -20,12 +20,12 @@ impl Tokens {
         Some((token, publisher.expires_at_ms))
     }
 
-    /// Who publishes with this token, and to which auction alone (`None`: to any of theirs).
+    /// Verifies a stream key or an access token. Returns the user and, for a stream key, its auction.
     pub(crate) fn verify_publisher(&self, token: &str) -> Result<(User, Option<AuctionId>), Refused> {
         let mut claims = self.ring.load().claims(token)?;
         let only = match claims.auction.take() {
             Some(auction) => Some(Id::parse(&auction).ok_or(Refused::Malformed)?),
-            // A key that names no auction is for none.
+            // A stream key without an auction must not grant access to all of them.
             None if claims.aud == AUDIENCE => return Err(Refused::Malformed),
             None => None,
         };
@@ -54,7 +54,7 @@ mod tests {
         let (own, seller) = tokens.mint(&id("ann"), "Ann", rights).unwrap();
         let (key, _) = tokens.mint_stream_key(&seller, &id("tea")).unwrap();
         let nowhere = tokens.sign(&seller, AUDIENCE, None).unwrap();
-        // what | token | who it proves | where they publish
+        // description | token | result as an access token | result as a publisher token
         let table = [
             ("her own token", own, Ok("ann"), Ok(None)),
             ("a key", key, Err(Refused::StreamKey), Ok(Some("tea"))),

@@ -1,4 +1,4 @@
-//! What a hall keeps in the `commons`, for leaders after this one.
+//! Loads chat history from Redis at a new leader, and writes it again after a Redis outage.
 
 use super::{Desk, Hall, Open};
 use crate::redis_state::Commons;
@@ -7,15 +7,15 @@ use parking_lot::Mutex;
 use std::{collections::HashMap, sync::Weak, time::Duration};
 use tokio::{sync::watch, time};
 
-/// Between two times that all is told again: of a Redis that fails now and then this must not be what fills it. Edges ask
-/// it for something more often.
+/// Minimum interval between full rewrites, so that they do not overload a flapping Redis. Longer than the interval at
+/// which edges poll it.
 const REST: Duration = Duration::from_secs(2);
-/// The same, of one that fails again each time: one that is full answers, and keeps nothing.
+/// Maximum backoff for a Redis that fails after every rewrite, as one that is out of memory does.
 const REST_MAX: Duration = Duration::from_secs(300);
 
 impl Hall {
-    /// Opens the desk of an auction with what leaders before this one have kept of its chat, unless it is open: to be called before anything
-    /// else is done there.
+    /// Opens an auction's chat with the history that earlier leaders saved, unless it is already open. Call this before
+    /// any other operation on the chat.
     pub async fn recall(&self, auction: &AuctionId, epoch: u64) {
         let is_open = || {
             self.open
@@ -27,7 +27,7 @@ impl Hall {
             return;
         }
         let before = self.commons.recent(auction, epoch).await;
-        // Whoever came meanwhile has opened it by the same lines.
+        // A concurrent caller may have opened it with the same history.
         if !before.is_empty() && !is_open() {
             let mut open = self.open.lock();
             if let Some(opened) = self.desk(&mut open, auction, epoch) {
@@ -37,7 +37,7 @@ impl Hall {
     }
 }
 
-/// Tells the commons all that desks remember whenever they are back: what was said meanwhile went nowhere, and they may have lost the rest.
+/// Rewrites all chat history whenever Redis recovers, because it missed messages and may have lost the rest.
 pub(super) async fn renew(
     desks: Weak<Mutex<HashMap<AuctionId, Open>>>,
     commons: Commons,
@@ -49,7 +49,7 @@ pub(super) async fn renew(
         let auctions: Vec<AuctionId> = desks.lock().keys().cloned().collect();
         for auction in auctions {
             let Some(place) = commons.reserve().await else { return };
-            // Read and sent under the lock: what is taken back afterwards is told afterwards.
+            // Read and enqueue under the lock, so that a later deletion is enqueued later.
             let all = desks.lock();
             let lines = all.get(&auction).map(|open| open.desk.after(None));
             if let Some(lines) = lines.filter(|lines| !lines.is_empty()) {

@@ -1,18 +1,15 @@
-//! Chat of an auction, ordered by its shard's leader.
+//! Auction chat, sequenced by the leader of the auction's shard.
 //!
-//! A `Desk` is one auction's chat: it gives each line its place `(chat_epoch, cseq)`, remembers the newest lines, and
-//! answers the same line again when it is sent again. It is pure: time is an argument. A `Hall` is all desks of a node
-//! with followers attached; `node` opens it at leaders and serves it to edges. A leader change starts a new epoch: lines of the last
-//! second may be lost, and the change of `chat_epoch` says so. Its history begins with what leaders before have kept in the `commons`,
-//! or empty, where there are none.
+//! A [`ChatRoom`] is one auction's chat. It numbers each message `(chat_epoch, cseq)`, keeps recent history and
+//! deduplicates retries. It does no I/O and takes the time as an argument. The [`ChatRegistry`] holds a node's rooms
+//! and their subscribers, and `node` serves it to the edges.
 //!
-//! Who keeps order (`auction::house`) may slow the chat, silence somebody or take a line back. What was said is held against the room's rules
-//! before it gets its place; that rules changed, or a line is gone, is itself told in the order of lines (`ChatAct`).
+//! Messages bypass the Raft log. A leader change starts a new `chat_epoch` and may lose the last second of messages.
+//! The new leader loads history from Redis, or starts empty without it.
 //!
-//! What viewers feel is only counted: each edge says now and then how much came in, and all are told the sums. It says how many watch, too
-//! (`crowd`).
-//!
-//! Deliberately absent: the Raft log (chat is not money; its rules are in there), how a word is recognised (`words`).
+//! Moderation settings are replicated in the shard and are checked before a message is sequenced. Deletions and changed
+//! settings travel in the message stream as [`ChatAct`] events. Edges also report reactions and viewer counts here, and
+//! the leader broadcasts the totals.
 
 mod history_cache;
 pub(crate) mod moderation;
@@ -34,27 +31,27 @@ use std::{
 use tokio::sync::broadcast;
 use tokio_stream::wrappers::BroadcastStream;
 
-/// Longest line, in characters.
+/// Maximum message length in characters.
 pub const TEXT_MAX: usize = 300;
-/// Longest shown name, in characters.
+/// Maximum display name length in characters.
 pub const NAME_MAX: usize = 40;
 
-/// Bounds of a desk.
+/// Limits of chat rooms.
 #[derive(Clone, Copy, Debug)]
 pub struct DeskLimits {
-    /// Lines that are remembered for joiners and for repeats.
+    /// Messages kept for new subscribers and for deduplication.
     pub history: usize,
-    /// Lines of one sender within `window_ms`.
+    /// Messages per sender within `window_ms`.
     pub per_window: usize,
-    /// The window, ms.
+    /// The sliding window of the per-sender limit.
     pub window_ms: u64,
-    /// Lines of all senders of a room together in a second: more than that nobody reads, and each goes to everybody.
+    /// Messages per second in one room. More would be unreadable, and each goes to every viewer.
     pub room_per_s: usize,
-    /// Senders whose rate is remembered; the longest silent are forgotten first.
+    /// Senders tracked per room. If all of them are active, new senders are rate-limited.
     pub senders: usize,
-    /// Desks of one hall.
+    /// Rooms per node.
     pub desks: usize,
-    /// Lines that a follower may be behind before its stream ends (it comes back and is given the history).
+    /// Messages that a subscriber may lag before its stream ends. It then resubscribes and gets the history.
     pub follower_lag: usize,
 }
 
@@ -72,25 +69,25 @@ impl Default for DeskLimits {
     }
 }
 
-/// Why a line was not taken.
+/// Why a message was rejected. Displays as the API error code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChatRefusal {
     /// Empty, too long, or with control characters.
     #[error("invalid")]
     Invalid,
-    /// The sender speaks too fast.
+    /// A rate limit was exceeded.
     #[error("rate")]
     Rate,
-    /// The same id came with another text.
+    /// The id was already used with a different text.
     #[error("dup_body")]
     DupBody,
-    /// The room is slow, and the sender spoke just now.
+    /// Slow mode is on and the sender posted too recently.
     #[error("slow")]
     Slow,
-    /// The sender was silenced.
+    /// The sender is muted.
     #[error("quiet")]
     Quiet,
-    /// It has a word that this room doesn't take.
+    /// The message contains a banned word.
     #[error("word")]
     Word,
 }
@@ -102,14 +99,14 @@ pub struct Desk {
     epoch: u64,
     next: u64,
     lines: VecDeque<ChatLine>,
-    /// When each sender last spoke, newest last.
+    /// Each sender's recent message times, oldest first.
     spoke: HashMap<Id, VecDeque<u64>>,
-    /// When a second began, and how many lines were taken since.
+    /// Start of the current one-second window and the messages accepted in it.
     second: (u64, usize),
 }
 
 impl Desk {
-    /// An empty desk of a new epoch (any number that was never used for this auction: a term, a start time).
+    /// An empty room. `epoch` must never have been used for this auction, like a Raft term or a start time.
     #[must_use]
     pub fn new(epoch: u64, limits: DeskLimits) -> Desk {
         Desk {
@@ -122,7 +119,7 @@ impl Desk {
         }
     }
 
-    /// The same with lines of epochs before, oldest first.
+    /// A room with history from earlier epochs, oldest first.
     #[must_use]
     pub fn recalling(epoch: u64, limits: DeskLimits, before: Vec<ChatLine>) -> Desk {
         let skip = before.len().saturating_sub(limits.history);
@@ -132,8 +129,8 @@ impl Desk {
         }
     }
 
-    /// Takes a line at `now_ms` (any monotonic clock) and gives it its place; a line that is remembered keeps the one
-    /// that it has. The `bool`: it is new, tell the followers.
+    /// Validates and sequences a message at monotonic time `now_ms`. A retry keeps its original number. The flag is
+    /// true if the message is new and must be broadcast.
     pub fn say(&mut self, line: ChatLine, now_ms: u64, rules: &Rules) -> Result<(ChatLine, bool), ChatRefusal> {
         let text = clean(&line.text, TEXT_MAX).ok_or(ChatRefusal::Invalid)?;
         let name = clean(&line.name, NAME_MAX).ok_or(ChatRefusal::Invalid)?;
@@ -164,7 +161,8 @@ impl Desk {
         Ok((placed, true))
     }
 
-    /// Takes a line back: nobody who comes gets it any more. The line, and what to tell the followers, if it is remembered.
+    /// Removes a message from the history. Returns it and the deletion event to broadcast, or `None` if it is not
+    /// there.
     pub fn take_back(&mut self, place: (u64, u64), by: &Id) -> Option<(ChatLine, ChatLine)> {
         let at = self
             .lines
@@ -172,12 +170,12 @@ impl Desk {
             .position(|l| (l.chat_epoch, l.cseq) == place && l.act.is_none())?;
         let gone = self.lines.remove(at)?;
         let told = self.place(act(by, ChatAct::Gone((gone.chat_epoch, gone.cseq))));
-        // Whoever comes back after a while has it, and must hear of this.
+        // Keep the event for subscribers that have the message and reconnect later.
         self.lines.push_back(told.clone());
         Some((gone, told))
     }
 
-    /// Gives what is told its place in the order.
+    /// Assigns the next sequence number.
     fn place(&mut self, line: ChatLine) -> ChatLine {
         self.next += 1;
         ChatLine {
@@ -187,7 +185,8 @@ impl Desk {
         }
     }
 
-    /// The lines after `after`, in order; all that is remembered if `after` is of an epoch that isn't there yet (the shard was founded anew).
+    /// The messages after `after`. Returns the whole history if `after` is from a future epoch, which happens after a
+    /// restore.
     #[must_use]
     pub fn after(&self, after: Option<(u64, u64)>) -> Vec<ChatLine> {
         let seen = after.filter(|(epoch, _)| *epoch <= self.epoch).unwrap_or_default();
@@ -229,7 +228,7 @@ impl Desk {
     }
 }
 
-/// The text trimmed, or `None` if nothing is left, it is too long, or it holds control or direction-changing characters.
+/// Trims the text. `None` if it is empty, too long, or contains control or bidirectional override characters.
 fn clean(text: &str, max: usize) -> Option<String> {
     let text = text.trim();
     let bidi = |c: char| matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
@@ -237,21 +236,21 @@ fn clean(text: &str, max: usize) -> Option<String> {
     (fits && !text.chars().any(|c| c.is_control() || bidi(c))).then(|| text.to_owned())
 }
 
-/// What a room's rules say of one sender now.
+/// The moderation settings as they apply to one message.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Rules {
-    /// They may say nothing.
+    /// The sender is muted.
     pub quiet: bool,
-    /// The line has a word that isn't taken.
+    /// The message contains a banned word.
     pub word: bool,
-    /// Time between two of their lines, ms.
+    /// Minimum interval between the sender's messages.
     pub slow_ms: u64,
-    /// They keep order here: heard in any crowd.
+    /// The sender is the seller or a moderator of this chat, and is exempt from the room's rate limit.
     pub home: bool,
 }
 
 impl Rules {
-    /// Of one line. `now_ms`: wall time; `banned`: words that no room takes here.
+    /// Evaluates the settings at wall time `now_ms`. `banned` is the cluster-wide list of banned words.
     #[must_use]
     pub fn of(house: &House, line: &ChatLine, banned: &[String], now_ms: u64) -> Rules {
         let (who, home) = (&line.from, house.is_home_of(&line.from));
@@ -264,7 +263,7 @@ impl Rules {
     }
 }
 
-/// No line, but word of one, or of the room.
+/// Builds a control event.
 fn act(by: &Id, act: ChatAct) -> ChatLine {
     ChatLine {
         chat_epoch: 0,
@@ -286,18 +285,18 @@ struct Open {
     lines: broadcast::Sender<ChatLine>,
 }
 
-/// All desks of the auctions that this node's replicas lead, with their followers. Cheap to clone.
+/// The chat rooms of the auctions that this node leads, with their subscribers. Cheap to clone.
 #[derive(Clone)]
 pub struct Hall {
     limits: DeskLimits,
-    /// Where lines outlive this leader.
+    /// Saves history for the next leader.
     commons: Commons,
     started: Instant,
     open: Arc<Mutex<HashMap<AuctionId, Open>>>,
 }
 
 impl Hall {
-    /// A hall without desks.
+    /// Creates an empty registry.
     #[must_use]
     pub fn new(limits: DeskLimits, commons: Commons) -> Hall {
         let open = Arc::default();
@@ -312,21 +311,21 @@ impl Hall {
         }
     }
 
-    /// Says a line in the chat of `auction`, whose epoch at this leader is `epoch` (a newer one empties the desk).
+    /// Posts a message. `epoch` is the leader's current epoch, and a different one resets the room.
     pub fn say(&self, auction: &AuctionId, epoch: u64, line: ChatLine, rules: &Rules) -> Result<ChatLine, ChatRefusal> {
         let now_ms = self.started.elapsed().as_millis() as u64;
         let mut open = self.open.lock();
         let desk = self.desk(&mut open, auction, epoch).ok_or(ChatRefusal::Rate)?;
         let (placed, new) = desk.desk.say(line, now_ms, rules)?;
         if new {
-            // No follower is no error: history keeps the line.
+            // Sending fails without subscribers, which is fine because the history has the message.
             let _ = desk.lines.send(placed.clone());
             self.commons.said(auction, &placed);
         }
         Ok(placed)
     }
 
-    /// Takes a line back, if it is there.
+    /// Deletes a message and returns it, if it is in the history.
     pub fn take_back(&self, auction: &AuctionId, epoch: u64, place: (u64, u64), by: &Id) -> Option<ChatLine> {
         let mut open = self.open.lock();
         let desk = self.desk(&mut open, auction, epoch)?;
@@ -336,8 +335,8 @@ impl Hall {
         Some(gone)
     }
 
-    /// What an edge says of its viewers; it is told of the others, and all are told the sums if more was felt. Where nobody follows yet nobody
-    /// would hear of it: it opens no desk, which is to begin with what leaders before this one have kept.
+    /// Records an edge's presence report, broadcasts new reaction totals, and returns the other edges' counts. It does
+    /// not open a room: that would skip loading the history, and there would be no subscriber anyway.
     pub fn react(&self, auction: &AuctionId, epoch: u64, crowd: &Crowd) -> Others {
         let now_ms = self.started.elapsed().as_millis() as u64;
         let mut open = self.open.lock();
@@ -354,7 +353,7 @@ impl Hall {
         desk.watched.hear(crowd, now_ms)
     }
 
-    /// The room's rules have changed.
+    /// Broadcasts changed moderation settings.
     pub fn ruled(&self, auction: &AuctionId, epoch: u64, house: Arc<House>) {
         let mut open = self.open.lock();
         if let Some(desk) = self.desk(&mut open, auction, epoch) {
@@ -363,8 +362,9 @@ impl Hall {
         }
     }
 
-    /// The room's rules, if `house` tells them, then history after `after`, then each new line. Ends when the desk is emptied by a new epoch, when `close` is called,
-    /// or when the follower is too far behind; then it follows again from its last line.
+    /// Streams the moderation settings (if given), the history after `after`, and then new messages. The stream ends on
+    /// a new epoch, when the room is closed, or when the subscriber lags too far. The subscriber then resumes from its
+    /// last message.
     #[must_use]
     pub fn follow(
         &self,
@@ -377,7 +377,7 @@ impl Hall {
         let Some(desk) = self.desk(&mut open, auction, epoch) else {
             return stream::empty().boxed();
         };
-        // Both under the lock: no line can fall between history and what follows.
+        // Do both under the lock, so that no message falls between the history and the subscription.
         let history = desk.desk.after(after);
         let next = BroadcastStream::new(desk.lines.subscribe());
         let rules = house.map(|house| act(&house.seller, ChatAct::House(house.clone())));
@@ -390,7 +390,7 @@ impl Hall {
             .boxed()
     }
 
-    /// The newest lines of an auction's chat.
+    /// The latest messages of an auction's chat.
     #[must_use]
     pub fn recent(&self, auction: &AuctionId, limit: usize) -> Vec<ChatLine> {
         let open = self.open.lock();
@@ -398,7 +398,7 @@ impl Hall {
         lines.split_off(lines.len().saturating_sub(limit))
     }
 
-    /// Ends the desks that `keep` doesn't want (auctions of shards that this node leads no longer).
+    /// Closes the rooms for which `keep` returns false, such as those of shards that this node no longer leads.
     pub fn retain(&self, mut keep: impl FnMut(&AuctionId) -> bool) {
         self.open.lock().retain(|auction, _| keep(auction));
     }
@@ -524,7 +524,7 @@ mod tests {
             ..line("ann", &format!("{cseq}"), text)
         };
         let mut desk = Desk::recalling(5, DeskLimits::default(), vec![old(1, "one"), old(4, "four")]);
-        // Sent again, since its answer was lost with the leader.
+        // A retry, because the response was lost with the old leader.
         assert_eq!(
             desk.say(line("ann", "4", "four"), 0, &FREE)
                 .map(|(l, new)| (l.cseq, new)),
@@ -561,7 +561,7 @@ mod tests {
         };
         let mut desk = Desk::new(1, limits);
         let home = Rules { home: true, ..FREE };
-        // at_ms | from | rules | told
+        // at_ms | from | rules | expected
         for (at, from, rules, told) in [
             (500, "a", &FREE, Ok(true)),
             (900, "b", &FREE, Ok(true)),
@@ -625,7 +625,7 @@ mod tests {
             ..FREE
         };
         let quiet = Rules { quiet: true, ..FREE };
-        // at_ms | from | id | rules | told
+        // at_ms | from | id | rules | expected
         for (at, from, id, rules, told) in [
             (0, "ann", "1", &slow, Ok(true)),
             (29_999, "ann", "2", &slow, Err(ChatRefusal::Slow)),

@@ -1,4 +1,4 @@
-//! Keeping order in a room's chat: for its seller, whom they made a host, moderators and operators.
+//! Chat moderation endpoints, for the seller, the chat's own moderators (`hosts`), site moderators and operators.
 
 use super::{TEXT_MAX, word_filter};
 use crate::{
@@ -23,47 +23,47 @@ use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 use utoipa::ToSchema;
 
-/// Letters of a banned word.
+/// Maximum length of a banned word in characters.
 const WORD_LETTERS_MAX: usize = 30;
 
-/// What is wanted.
+/// A chat moderation action.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
 #[schema(as = ChatOrder)]
 pub(crate) enum Wanted {
-    /// So many seconds between two lines of one person; 0: as they like.
+    /// Sets slow mode to `s` seconds between two messages of one user. 0 disables it.
     Slow {
         #[schema(maximum = 600)]
         s: u32,
     },
-    /// Somebody may say nothing for so many minutes; 0: they may speak again.
+    /// Mutes a user. 0 minutes unmutes the user.
     Quiet {
         #[schema(pattern = "^[A-Za-z0-9_-]{1,64}$")]
         who: String,
         #[schema(maximum = 10_080)]
         minutes: u32,
     },
-    /// Somebody keeps order, too, or no longer.
+    /// Adds or removes a moderator.
     Host {
         #[schema(pattern = "^[A-Za-z0-9_-]{1,64}$")]
         who: String,
         is: bool,
     },
-    /// Stands above the chat; empty: nothing.
+    /// Pins a message above the chat. An empty text unpins it.
     Pin {
         #[schema(max_length = 300)]
         text: String,
     },
-    /// A line is taken back.
+    /// Deletes a message.
     Delete { chat_epoch: u64, cseq: u64 },
-    /// Lines with this word aren't taken, or are again.
+    /// Bans or unbans a word.
     Word {
-        /// Two letters or digits at least.
+        /// At least two letters or digits.
         #[schema(max_length = 30, pattern = "[가-힣a-zA-Z0-9].*[가-힣a-zA-Z0-9]")]
         word: String,
         is: bool,
     },
-    /// A line that nobody should miss.
+    /// Posts an announcement.
     Announce {
         #[schema(
             min_length = 1,
@@ -75,7 +75,7 @@ pub(crate) enum Wanted {
 }
 
 impl Wanted {
-    /// As a chat is told.
+    /// Validates the request and converts it to a port command.
     fn order(self, auction: &AuctionId, user: &User, key: Option<Id>) -> Result<ChatOrder, Problem> {
         let unnamed = || Problem::edge(EdgeCode::Unavailable);
         let person = |who: &str| Id::parse(who).ok_or_else(|| Problem::reason(Reason::Invalid).because("who: an id"));
@@ -83,7 +83,7 @@ impl Wanted {
             ChatOrder::House(Ask {
                 auction: auction.clone(),
                 actor: user.actor(),
-                // The leader says when.
+                // The leader sets the time.
                 now_ms: 0,
                 order,
             })
@@ -168,7 +168,7 @@ impl From<&ChatOrder> for Wanted {
     }
 }
 
-/// Says something of a room's chat. Everybody there sees what holds then.
+/// Moderate an auction's chat. All viewers receive the resulting settings.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/chat/orders", params(("id" = String, Path)), request_body = Wanted,
     responses((status = 200, body = HouseBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
@@ -189,16 +189,16 @@ pub(crate) async fn order(
         .await?;
     match ruled {
         Ok(house) => Ok(axum::Json(HouseBody::whole(&house, wall_ms()))),
-        // Of a line: it isn't there.
+        // The message to delete does not exist.
         Err(Reason::Stale) => Err(Problem::edge(EdgeCode::NoLine)),
         Err(reason) => Err(Problem::reason(reason)),
     }
 }
 
-/// How long a leader may take to say what holds in a room that nobody has said anything of.
+/// How long to wait for the leader's first stream item, which holds the settings.
 const QUIET: Duration = Duration::from_millis(300);
 
-/// The rules of a room's chat, with the words that it doesn't take, and who may write nothing now: for who keeps order there.
+/// Get a chat's moderation settings, including banned words and muted users. For its moderators.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/orders", params(("id" = String, Path)),
     responses((status = 200, body = HouseBody), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn rules(
@@ -207,9 +207,9 @@ pub(crate) async fn rules(
     Signed(user): Signed,
 ) -> Result<axum::Json<HouseBody>, Problem> {
     let (shard, chats) = (state.routes.shard_of(&auction), &state.ports.chats);
-    // What isn't there has no rules, and would be waited for.
+    // Fail fast for an unknown auction, which would otherwise wait for the timeout.
     seen(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
-    // Rules are the first that a follower is told.
+    // A subscription starts with the settings.
     let mut told = state
         .routes
         .at_leader(shard, |node| chats.follow(node, &auction, None))

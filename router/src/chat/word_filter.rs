@@ -1,19 +1,17 @@
-//! Words that a chat doesn't take, and how a line is held against them.
+//! The banned-word filter. Moderators and the configuration supply the words.
 //!
-//! A line is compared without regard to case, width and what stands between letters. A word of Latin letters or digits must stand alone (`ass`
-//! isn't in `class`), however it is spelt with digits and signs that look alike; any other is found anywhere, also with spaces
-//! in it, since Korean writes endings without a gap.
-//!
-//! Deliberately absent: lists of words. Whoever keeps order names them.
+//! Matching ignores case, character width and look-alike digits or symbols (`sp4m`). An ASCII word must match a whole
+//! token, so `ass` does not match `class`. Any other word matches as a substring, ignoring separators, because Korean
+//! attaches endings without a space.
 
-/// A word as lines are compared with it; `None`: nothing is left of it, or it is one letter.
+/// Normalizes a banned word. `None` if fewer than two characters remain.
 #[must_use]
 pub fn word(text: &str) -> Option<String> {
     let word = squeezed(text);
     (word.chars().count() >= 2).then_some(word)
 }
 
-/// Whether a line has one of these words (each as `word` gave it).
+/// Whether a message contains one of the normalized words.
 #[must_use]
 pub fn has<'a>(line: &str, words: impl IntoIterator<Item = &'a String>) -> bool {
     let mut words = words.into_iter().peekable();
@@ -35,7 +33,7 @@ pub fn has<'a>(line: &str, words: impl IntoIterator<Item = &'a String>) -> bool 
     })
 }
 
-/// Small letters of the usual width, and letters in the place of what looks like them.
+/// Converts to lowercase and replaces full-width forms with ASCII.
 fn folded(text: &str) -> String {
     let usual = |c: char| match c {
         '\u{ff01}'..='\u{ff5e}' => char::from_u32(c as u32 - 0xfee0).unwrap_or(c),
@@ -58,7 +56,7 @@ fn plain(part: &str) -> String {
         '7' => 't',
         c => c,
     };
-    // Digits alone are a number, not a disguise.
+    // A token of only digits is a number, not a disguised word.
     if part.chars().all(|c| c.is_ascii_digit()) {
         return part.to_owned();
     }

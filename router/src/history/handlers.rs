@@ -1,6 +1,7 @@
-//! What was said and done, for whoever looks back: chats, who kept order there and how, sales, and what people in office did.
+//! Endpoints that page through archived records: chat history, the moderation log, sales and the audit log.
 //!
-//! One archive for all nodes is asked itself. Where each has its own, a note lies at the node where it was made: all are asked then.
+//! A shared archive is queried directly. With one archive per node, a record is stored on the node that wrote it, so
+//! all nodes are queried and the results merged.
 
 use super::records::{DeedBody, KeptBody, SaidBody, SoldBody};
 use crate::{
@@ -28,7 +29,7 @@ use utoipa::{IntoParams, ToSchema};
 
 const PAGE_MAX: usize = 100;
 
-/// A page of a list, the newest first, and where it goes on. `whole`: it is refused if a node can't say what it has of it.
+/// Reads a page of a list, newest first, and the next cursor. With `require_all`, an unreachable node is an error.
 pub(crate) async fn page<T: DeserializeOwned>(
     state: &Arc<State>,
     list: &str,
@@ -51,7 +52,7 @@ pub(crate) async fn page<T: DeserializeOwned>(
     Ok((items.collect(), next))
 }
 
-/// What all nodes have that answer, as one list; `whole`: all of them must.
+/// Merges the records of all reachable nodes, keeping the latest version of each.
 async fn everywhere(
     state: &Arc<State>,
     list: &str,
@@ -78,21 +79,21 @@ async fn everywhere(
     Ok(notes.into_values().take(limit).collect())
 }
 
-/// Whether somebody may see what only those see who keep order.
+/// Whether a user may see deleted messages and the moderation log.
 fn keeps(user: &User, seller: &Id) -> bool {
     user.id == *seller || user.rights.has(Rights::MODERATOR) || user.oversees()
 }
 
-/// A page of what was said.
+/// A page of chat history.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SaidPage {
-    /// The newest first.
+    /// Newest first.
     items: Vec<SaidBody>,
-    /// Ask again with it as `cursor`; `null`: that was all.
+    /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
 }
 
-/// What was said in an auction's chat, however long ago.
+/// List an auction's full chat history.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/history", params(("id" = String, Path), PageQuery),
     responses((status = 200, body = SaidPage), (status = 400, body = Problem), (status = 404, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn chat(
@@ -119,16 +120,16 @@ pub(crate) async fn chat(
     Ok(axum::Json(SaidPage { items, next }))
 }
 
-/// A page of what was done in a chat.
+/// A page of the moderation log.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct KeptPage {
-    /// The newest first.
+    /// Newest first.
     items: Vec<KeptBody>,
-    /// Ask again with it as `cursor`; `null`: that was all.
+    /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
 }
 
-/// Who kept order in an auction's chat, and how: for its seller, moderators, operators and auditors.
+/// List the moderation actions in an auction's chat. For its seller, moderators, operators and auditors.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/deeds", params(("id" = String, Path), PageQuery),
     responses((status = 200, body = KeptPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 503, body = Problem)))]
@@ -148,29 +149,29 @@ pub(crate) async fn kept(
     Ok(axum::Json(KeptPage { items, next }))
 }
 
-/// Whose sales.
+/// Filter and pagination.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct SoldQuery {
-    /// An id, or `all`: for operators and auditors. Without it one's own, sold and bought.
+    /// A user id or `all`, for operators and auditors. The default is the caller's own sales and purchases.
     #[param(pattern = "^[A-Za-z0-9_-]{1,64}$")]
     who: Option<String>,
     /// At most 100.
     limit: Option<u32>,
-    /// `next` of the page before.
+    /// The previous page's `next`.
     cursor: Option<String>,
 }
 
 /// A page of sales.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SoldPage {
-    /// The newest first.
+    /// Newest first.
     items: Vec<SoldBody>,
-    /// Ask again with it as `cursor`; `null`: that was all.
+    /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
 }
 
-/// What was sold, and how its orders stand.
+/// List sales and the state of their orders.
 #[utoipa::path(get, path = "/api/v1/orders", params(SoldQuery),
     responses((status = 200, body = SoldPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
@@ -200,16 +201,16 @@ pub(crate) async fn sold(
     Ok(axum::Json(SoldPage { items, next }))
 }
 
-/// A page of deeds.
+/// A page of the audit log.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct DeedPage {
-    /// The newest first.
+    /// Newest first.
     items: Vec<DeedBody>,
-    /// Ask again with it as `cursor`; `null`: that was all.
+    /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
 }
 
-/// What people in office did: to the cluster, to accounts, to others' auctions and in their chats. For operators and auditors.
+/// List staff actions on the cluster, on accounts, and on other users' auctions and chats. For operators and auditors.
 #[utoipa::path(get, path = "/api/v1/admin/audit", params(PageQuery),
     responses((status = 200, body = DeedPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]

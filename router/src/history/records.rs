@@ -1,5 +1,7 @@
-//! How things are kept for later: auctions, events, orders, what was said and what was done, in the words of this edge's own API, so that
-//! they are shown as they were.
+//! The JSON records that the archive stores: auctions, events, orders, chat messages, moderation actions and audit
+//! entries.
+//!
+//! They use the API's own format and are served as stored, so their field names and list names must not change.
 
 use crate::{
     accounts::name_cache::is_member,
@@ -13,85 +15,85 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
-/// A sale and its order, as it stood last.
+/// A sale and the latest state of its order.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[schema(as = Sold)]
 pub(crate) struct SoldBody {
     pub(crate) auction: String,
     pub(crate) title: String,
     pub(crate) seller: String,
-    /// To whom it is offered, or was last.
+    /// The current or last buyer.
     pub(crate) to: String,
-    /// Minor units.
+    /// In minor units.
     pub(crate) amount: u64,
     pub(crate) currency: String,
-    /// `open` (to be paid), `held` (paid, to be delivered), `settled`, `free` (nobody has it).
+    /// `open` (awaiting payment), `held` (paid, awaiting delivery), `settled` or `free` (no buyer).
     pub(crate) stage: String,
-    /// 1: the winner's; each later one is to the next bidder.
+    /// 1 for the winner, and one more for each second-chance offer.
     pub(crate) offer: u32,
-    /// When it last changed, unix ms; 0: it didn't since the hammer fell.
+    /// Time of the last change in Unix milliseconds, or 0 if unchanged since the close.
     pub(crate) changed_ms: u64,
 }
 
 impl SoldBody {
-    /// Whether it is somebody's own. What was offered to somebody else since is theirs no more.
+    /// Whether the user is the seller or the current buyer.
     pub(crate) fn is_of(&self, who: &Id) -> bool {
         self.seller == who.as_str() || self.to == who.as_str()
     }
 }
 
-/// A line of chat, as it was said.
+/// An archived chat message.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[schema(as = Said)]
 pub(crate) struct SaidBody {
-    /// Unix ms.
+    /// Unix milliseconds.
     pub(crate) at_ms: u64,
     pub(crate) chat_epoch: u64,
     pub(crate) cseq: u64,
     pub(crate) from: String,
-    /// What they are called by now; empty: they have closed their account.
+    /// The sender's current display name. Empty if the account was deleted.
     pub(crate) name: String,
     pub(crate) text: String,
-    /// Whoever keeps order said it to all.
+    /// The message is a moderator's announcement.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) loud: bool,
-    /// Who took it back. Only those who keep order see such lines.
+    /// The moderator who deleted it. Only moderators see deleted messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) gone_by: Option<String>,
 }
 
-/// A line of chat, as whoever said it takes it along.
+/// A chat message in its sender's data export.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[schema(as = OwnLine)]
 pub(crate) struct OwnLineBody {
-    /// Where.
+    /// The chat's auction.
     pub(crate) auction: String,
-    /// Unix ms.
+    /// Unix milliseconds.
     pub(crate) at_ms: u64,
     pub(crate) text: String,
 }
 
-/// What somebody who keeps order did in a chat.
+/// An entry in a chat's moderation log.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[schema(as = ChatDeed)]
 pub(crate) struct KeptBody {
-    /// Unix ms.
+    /// Unix milliseconds.
     pub(crate) at_ms: u64,
-    /// Who.
+    /// The moderator.
     pub(crate) by: String,
     #[schema(value_type = ChatWanted)]
     pub(crate) order: Box<RawValue>,
 }
 
-/// What somebody in office did.
+/// An entry in the audit log.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[schema(as = Deed)]
 pub(crate) struct DeedBody {
-    /// Unix ms.
+    /// Unix milliseconds.
     pub(crate) at_ms: u64,
     pub(crate) who: String,
     pub(crate) what: String,
-    /// The reason that was given, if there is one.
+    /// The reason given, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) why: Option<String>,
 }
@@ -124,7 +126,8 @@ pub fn order(view: &AuctionView, order: &order::Order) -> String {
     })
 }
 
-/// A line of an auction's chat; `gone_by`: who took it back. Whoever has an account is kept by id alone: they may erase it one day.
+/// The record of a chat message. `gone_by` is the moderator who deleted it. A registered user's name is not stored,
+/// because the account may be deleted later.
 #[must_use]
 pub fn said(auction: &AuctionId, line: &ChatLine, gone_by: Option<&Id>) -> Note {
     let body = SaidBody {
@@ -144,14 +147,14 @@ pub fn said(auction: &AuctionId, line: &ChatLine, gone_by: Option<&Id>) -> Note 
     Note {
         list: format!("chat/{auction}"),
         at_ms: line.at_ms,
-        // The newest first, also within a moment.
+        // Inverted, so that messages of the same millisecond also sort newest first.
         id: format!("{:016x}-{:016x}", !line.chat_epoch, !line.cseq),
         order: 1 + u64::from(gone_by.is_some()),
         body: json(&body),
     }
 }
 
-/// The same among all that its sender said, if they have an account: it stays theirs, also when it is taken back.
+/// A copy of the message for a registered sender's data export. It survives deletion by a moderator.
 #[must_use]
 pub fn own(auction: &AuctionId, line: &ChatLine) -> Option<Note> {
     is_member(&line.from).then(|| Note {
@@ -165,7 +168,7 @@ pub fn own(auction: &AuctionId, line: &ChatLine) -> Option<Note> {
     })
 }
 
-/// What was done in a chat; for everybody's audit, too, if it was done from outside.
+/// The moderation log record, plus an audit entry if the actor is not the chat's seller or one of its moderators.
 #[must_use]
 pub fn kept(order: &ChatOrder, house: &House, at_ms: u64) -> Vec<Note> {
     let (auction, actor) = (order.auction(), order.actor());
@@ -192,7 +195,7 @@ pub fn kept(order: &ChatOrder, house: &House, at_ms: u64) -> Vec<Note> {
     notes
 }
 
-/// What somebody in office did, for the audit.
+/// The audit entry of a staff action.
 #[must_use]
 pub fn deed(at_ms: u64, who: &str, what: &str, why: Option<&str>) -> Note {
     Note {
@@ -209,12 +212,11 @@ pub fn deed(at_ms: u64, who: &str, what: &str, why: Option<&str>) -> Note {
     }
 }
 
-/// An id that no other has.
 fn once() -> String {
     hex::encode(rand::random::<[u8; 8]>())
 }
 
-/// Serializing these types can't fail; if it did, an empty object would be kept.
+/// Serializing these types cannot fail.
 fn json(value: &impl serde::Serialize) -> String {
     serde_json::to_string(value).unwrap_or_else(|_| "{}".into())
 }

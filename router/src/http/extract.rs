@@ -1,4 +1,5 @@
-//! What handlers ask of a request: who calls, under which key, with what body. Each failure is a coded problem.
+//! Axum extractors for the caller, client address, auction id, idempotency key and JSON body. All reject with a
+//! [`Problem`].
 
 use super::problem::{EdgeCode, Problem};
 use crate::{
@@ -17,7 +18,6 @@ use std::{
     sync::Arc,
 };
 
-/// The bearer token that a request has, if any.
 fn bearer(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
     let Some(value) = headers.get(header::AUTHORIZATION) else {
         return Ok(None);
@@ -35,7 +35,7 @@ fn unproven(why: Refused) -> Problem {
     Problem::unsigned(&why.to_string())
 }
 
-/// Whoever calls, if they say who. A token that proves nobody is refused even where none is needed.
+/// The caller, if authenticated. An invalid token is rejected even where none is required.
 pub(crate) struct Caller(pub(crate) Option<User>);
 
 impl FromRequestParts<Arc<State>> for Caller {
@@ -47,7 +47,7 @@ impl FromRequestParts<Arc<State>> for Caller {
     }
 }
 
-/// A caller who must be signed in.
+/// A caller that must be authenticated.
 pub(crate) struct Signed(pub(crate) User);
 
 impl FromRequestParts<Arc<State>> for Signed {
@@ -59,7 +59,7 @@ impl FromRequestParts<Arc<State>> for Signed {
     }
 }
 
-/// Whoever publishes to the auction that the path names: by a token of theirs, or by a stream key for this auction.
+/// A publisher to the auction in the path, authenticated by an access token or by a stream key for that auction.
 pub(crate) struct Publisher(pub(crate) User);
 
 impl FromRequestParts<Arc<State>> for Publisher {
@@ -79,7 +79,7 @@ impl FromRequestParts<Arc<State>> for Publisher {
     }
 }
 
-/// The client's address, for limits.
+/// The client's address, for rate limits.
 pub(crate) struct Peer(pub(crate) IpAddr);
 
 impl FromRequestParts<Arc<State>> for Peer {
@@ -92,7 +92,8 @@ impl FromRequestParts<Arc<State>> for Peer {
             .map(|info| info.0.ip());
         let address = address.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
         let client = state.options.proxies.client(address, &parts.headers);
-        // This machine itself has no limits; everybody behind a proxy here that isn't named is one address, and not this one.
+        // Loopback is exempt from limits. Clients behind an untrusted local proxy must not inherit that, so they share
+        // one limited address.
         let is_handed_on = client.to_canonical().is_loopback() && parts.headers.contains_key("x-forwarded-for");
         Ok(Peer(if is_handed_on {
             IpAddr::V4(Ipv4Addr::UNSPECIFIED)
@@ -102,7 +103,7 @@ impl FromRequestParts<Arc<State>> for Peer {
     }
 }
 
-/// The auction that a path names. What can't be an id names no auction.
+/// The auction id in the path. A malformed id is a 404.
 pub(crate) struct AuctionPath(pub(crate) AuctionId);
 
 impl FromRequestParts<Arc<State>> for AuctionPath {
@@ -131,7 +132,7 @@ impl FromRequestParts<Arc<State>> for Key {
     }
 }
 
-/// A body of at most `max` bytes.
+/// Reads a body of at most `max` bytes.
 pub(crate) async fn body(request: Request, max: usize) -> Result<Bytes, Problem> {
     let declared = request
         .headers()
@@ -142,7 +143,7 @@ pub(crate) async fn body(request: Request, max: usize) -> Result<Bytes, Problem>
         return Err(too_large());
     }
     to_bytes(request.into_body(), max).await.map_err(|error| {
-        // The library wraps both cases in one type; what isn't the limit is a client that hung up or lied.
+        // Axum reports an exceeded limit and a broken body with the same error type.
         let limit = std::error::Error::source(&error).is_some_and(|e| e.to_string().contains("limit"));
         if limit {
             too_large()
@@ -152,7 +153,7 @@ pub(crate) async fn body(request: Request, max: usize) -> Result<Bytes, Problem>
     })
 }
 
-/// Whether the content type is `expected` (parameters aside).
+/// Whether the content type is `expected`, ignoring parameters.
 pub(crate) fn is_type(headers: &HeaderMap, expected: &str) -> bool {
     let value = headers
         .get(header::CONTENT_TYPE)
@@ -166,13 +167,13 @@ pub(crate) fn is_type(headers: &HeaderMap, expected: &str) -> bool {
         .eq_ignore_ascii_case(expected)
 }
 
-/// The same text with its whole numbers written as such: in JSON `5.0` is an integer, and some clients write it so.
+/// Rewrites `5.0` as `5`. JSON treats both as integers and some clients send the former, which serde rejects.
 fn whole(json: &[u8]) -> Vec<u8> {
     let (mut out, mut rest) = (Vec::with_capacity(json.len()), json);
     let (mut quoted, mut escaped) = (false, false);
     while let Some((&octet, after)) = rest.split_first() {
         rest = after;
-        // Outside of texts a point is a number's.
+        // Outside strings, a dot can only be part of a number.
         if octet == b'.' && !quoted {
             let digits = after.iter().take_while(|c| c.is_ascii_digit()).count();
             let (fraction, more) = after.split_at(digits);
@@ -189,7 +190,7 @@ fn whole(json: &[u8]) -> Vec<u8> {
     out
 }
 
-/// A JSON body. None at all is `{}`.
+/// A JSON object body. An empty body counts as `{}`.
 pub(crate) struct Json<T>(pub(crate) T);
 
 impl<T: DeserializeOwned> FromRequest<Arc<State>> for Json<T> {
@@ -202,7 +203,7 @@ impl<T: DeserializeOwned> FromRequest<Arc<State>> for Json<T> {
             return Err(Problem::edge(EdgeCode::Unsupported).because("send application/json"));
         }
         let bytes: &[u8] = if bytes.is_empty() { b"{}" } else { &bytes };
-        // Serde would also read a struct from an array, field by field: nobody means that.
+        // Serde would also accept an array as a struct, field by field.
         if bytes.trim_ascii_start().first() != Some(&b'{') {
             let parsed = serde_json::from_slice::<serde::de::IgnoredAny>(bytes);
             return Err(parsed.map_or_else(

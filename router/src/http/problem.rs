@@ -1,7 +1,7 @@
-//! What went wrong, for people and programs: RFC 9457 problems with a code.
+//! Error responses as RFC 9457 problem details, with a stable `code`.
 //!
-//! A code is a reason of the one table (`auction::Reason`: verdicts use the same) or one of the few that only an edge can
-//! know (`codes`). Nothing internal (addresses, error chains, tokens) is ever put into a problem.
+//! A code is either an `auction::Reason`, as in verdicts, or an [`EdgeCode`]. A problem never contains internal details
+//! such as addresses, error chains or tokens.
 
 mod codes;
 
@@ -19,10 +19,10 @@ pub(crate) use codes::{EdgeCode, ProblemCode};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// When to come back to a disk that was full, s: someone has to make room.
+/// `Retry-After` for a full disk. It is long because an operator has to free space.
 const DISK_FULL_S: u32 = 10;
 
-/// A problem's type: a path made of its code.
+/// A problem's `type` URI, serialized from its code.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Kind(&'static str);
 
@@ -39,22 +39,22 @@ pub(crate) struct Problem {
     #[serde(rename = "type")]
     #[schema(value_type = String)]
     pub(crate) kind: Kind,
-    /// One line, English.
+    /// A one-line summary in English.
     pub(crate) title: &'static str,
     /// The HTTP status.
     pub(crate) status: u16,
-    /// What exactly, for a developer.
+    /// Details for developers.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub(crate) detail: Option<Box<str>>,
-    /// From the one table.
+    /// The stable error code.
     pub(crate) code: &'static str,
-    /// One line, Korean.
+    /// A one-line summary in Korean.
     pub(crate) ko: &'static str,
-    /// The refusal, if a shard judged it.
+    /// The verdict, if a shard rejected the command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) verdict: Option<Box<VerdictBody>>,
-    /// When to send it again with the same id, ms: `busy` only.
+    /// For `busy`: milliseconds to wait before retrying with the same id.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) retry_after_ms: Option<u32>,
     #[serde(skip)]
@@ -100,14 +100,14 @@ impl Problem {
         }
     }
 
-    /// No token, or one that proves nobody.
+    /// 401: the token is missing or invalid.
     pub(crate) fn unsigned(detail: &str) -> Problem {
         let mut problem = Problem::reason(Reason::Auth).because(detail);
         problem.status = StatusCode::UNAUTHORIZED.as_u16();
         problem
     }
 
-    /// Too fast; when it may go on.
+    /// 429, with `Retry-After`.
     pub(crate) fn rate(wait_ms: u64) -> Problem {
         Problem {
             retry_after_s: Some(wait_ms.div_ceil(1000).max(1) as u32),
@@ -120,9 +120,9 @@ impl Problem {
         self
     }
 
-    /// A body that parsed, or didn't: malformed JSON is `bad_request`, a wrong value is `invalid`.
+    /// Malformed JSON is `bad_request`, and a wrong value is `invalid`.
     pub(crate) fn json(error: &serde_json::Error) -> Problem {
-        // The library calls 1e400 bad syntax; by the grammar it is a number, only out of any field's bounds.
+        // serde_json calls `1e400` a syntax error, but it is valid JSON that is out of range for every field.
         let out_of_range = error.to_string().starts_with("number out of range");
         match error.classify() {
             _ if out_of_range => Problem::reason(Reason::Invalid).because(error.to_string()),
@@ -143,7 +143,7 @@ impl From<Busy> for Problem {
 }
 
 impl From<&Verdict> for Problem {
-    /// A refusal. (An accepted verdict is no problem; then this says `invalid` and a test would show it.)
+    /// Converts a rejection. Must not be called with an accepted verdict, which would become `invalid`.
     fn from(verdict: &Verdict) -> Problem {
         let reason = verdict.outcome.err().unwrap_or(Reason::Invalid);
         Problem {

@@ -1,7 +1,7 @@
-//! The web page, embedded in the binary.
+//! Serves the web app, which is embedded in the binary.
 //!
-//! Files whose name bears a hash of their content (`assets/…`) may be kept forever; everything else is asked for again, by
-//! ETag. A path that names no file is a route of the page itself: it gets `index.html`.
+//! Content-hashed files under `assets/` are cached forever, and all others are revalidated by ETag. A path that matches
+//! no file is a client-side route and gets `index.html`.
 
 use axum::{
     body::Body,
@@ -18,7 +18,7 @@ pub(crate) fn page(path: &str, asked: &HeaderMap) -> Response {
     let name = if path.is_empty() { "index.html" } else { path };
     match Dist::get(name) {
         Some(file) => serve(name, file, asked),
-        // What looks like a file and isn't there must not be answered with a page.
+        // A missing file must be a 404, not the app's HTML.
         None if name.rsplit('/').next().is_some_and(|n| n.contains('.')) => StatusCode::NOT_FOUND.into_response(),
         None => match Dist::get("index.html") {
             Some(file) => serve("index.html", file, asked),

@@ -1,20 +1,20 @@
-//! Who calls, where something that we trust stands before us: a load balancer says whom it speaks for.
+//! Determines the client's address from `X-Forwarded-For` behind trusted proxies.
 //!
 //! ```text
-//!   client 203.0.113.9 --> 10.0.0.7 (trusted) --> us      X-Forwarded-For: 6.6.6.6, 203.0.113.9
-//!                                                          a lie ---^        ^--- what 10.0.0.7 saw
+//!   client 203.0.113.9 --> 10.0.0.7 (trusted) --> edge    X-Forwarded-For: 6.6.6.6, 203.0.113.9
+//!                                                        spoofed ---^        ^--- appended by 10.0.0.7
 //! ```
 //!
-//! Each proxy writes down, at the end, who called it. So the list is read from its end for as long as those who wrote it are
-//! trusted: the first address that isn't one of theirs is the client's. What stands before it anybody can have written.
+//! Each proxy appends its peer's address. The list is therefore read from the right, and the first untrusted address is
+//! the client's. Entries to the left of it can be forged.
 
 use axum::http::HeaderMap;
 use std::{fmt, net::IpAddr, str::FromStr};
 
-/// Entries that are looked at: nobody has more proxies in a row.
+/// Maximum entries examined.
 const HOPS_MAX: usize = 16;
 
-/// Networks whose word on addresses is believed.
+/// The networks of trusted proxies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Proxies(Vec<Network>);
 
@@ -24,7 +24,7 @@ struct Network {
     bits: u8,
 }
 
-/// What can't be such a list.
+/// A list entry that is neither an address nor a CIDR block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoNetwork(String);
 
@@ -37,7 +37,7 @@ impl fmt::Display for NoNetwork {
 impl FromStr for Proxies {
     type Err = NoNetwork;
 
-    /// Addresses and networks with commas between them.
+    /// Parses comma-separated addresses and CIDR blocks.
     fn from_str(text: &str) -> Result<Proxies, NoNetwork> {
         let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
         let network = |part: &str| Network::parse(part).ok_or_else(|| NoNetwork(part.into()));
@@ -55,7 +55,7 @@ impl Network {
     }
 
     fn has(&self, address: IpAddr) -> bool {
-        // Both as 128 bits, aligned to the left.
+        // Left-align both families in 128 bits.
         let wide = |address: IpAddr| match address {
             IpAddr::V4(v4) => u128::from(u32::from(v4)) << 96,
             IpAddr::V6(v6) => u128::from(v6),
@@ -70,7 +70,7 @@ impl Proxies {
         self.0.iter().any(|network| network.has(address))
     }
 
-    /// Whom a request comes from, which `peer` handed to us.
+    /// The client's address for a request received from `peer`.
     pub(crate) fn client(&self, peer: IpAddr, headers: &HeaderMap) -> IpAddr {
         let mut client = peer.to_canonical();
         if !self.trusted(client) {
@@ -83,7 +83,7 @@ impl Proxies {
             .collect();
         let entries = lines.iter().rev().flat_map(|line| line.rsplit(','));
         for entry in entries.take(HOPS_MAX) {
-            // Whoever wrote nonsense is the last one that we know.
+            // After a malformed entry, the proxy that wrote it is the last known hop.
             let Ok(address) = entry.trim().parse::<IpAddr>() else {
                 break;
             };

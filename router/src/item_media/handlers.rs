@@ -1,8 +1,8 @@
-//! An item's pictures and films: which there are, in what order, and their files.
+//! Endpoints that list, order and delete an item's images and videos, and serve their files.
 //!
-//! Files never change and nobody guesses their names, so caches may keep them for ever and need to know nothing. Where addresses are to end
-//! (`items.sign_h`), a seal stands in the path: what a playlist names is found behind the same one, and all nodes give the same for hours, so that
-//! caches in front of them keep their use.
+//! Files are immutable and have unguessable names, so caches may keep them forever. With `items.sign_h` set, URLs carry
+//! an expiring signature. It is part of the path, so that relative URLs in a playlist inherit it, and it is the same on
+//! all nodes for hours, so that caches stay effective.
 
 use super::worker;
 use crate::{
@@ -34,54 +34,55 @@ use std::sync::Arc;
 use utoipa::ToSchema;
 
 const FOR_EVER_S: u64 = 31_536_000;
-/// Which picture stands for an auction may change.
+/// Cache policy of the cover redirect, whose target may change.
 const A_MINUTE: &str = "public, max-age=60";
-/// And what stands for AVIF that isn't there: it may come within a second, or never.
+/// Cache policy of the WebP fallback for an AVIF file, which may appear within a second or never.
 const AN_HOUR: &str = "public, max-age=3600";
 
-/// A picture or a film of an item.
+/// An image or video of an item.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Good)]
 pub(crate) struct GoodBody {
     id: String,
     /// `picture` or `film`.
     kind: &'static str,
-    /// What its file was called.
+    /// The uploaded file's name.
     name: String,
-    /// `ready`: it can be shown. Its seller sees others, too: `working`, `waiting` (it is tried again), `refused`, `given_up` (staff may try it anew).
+    /// `ready` if it can be shown. The seller also sees `working`, `waiting` (will be retried), `refused` and
+    /// `given_up` (an operator can retry it).
     work: &'static str,
-    /// How much of the work is done, ppm.
+    /// Progress in parts per million.
     done_ppm: u32,
-    /// Why it was refused or given up, or has to wait: `damaged`, `kind`, `too_large`, `too_long`, `trouble`, `silent`.
+    /// The reason for a failure or retry: `damaged`, `kind`, `too_large`, `too_long`, `trouble` or `silent`.
     #[serde(skip_serializing_if = "Option::is_none")]
     why: Option<String>,
-    /// Where its files are: `AT/wWIDTH.webp`, and of a film `AT/index.m3u8`.
+    /// Base URL of the files: `AT/wWIDTH.webp`, and `AT/index.m3u8` for a video.
     at: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     shown: Option<ShownBody>,
 }
 
-/// What a page needs to show one.
+/// The metadata needed to display an image or video.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[schema(as = GoodShown)]
 pub(crate) struct ShownBody {
-    /// Width and height of the largest.
+    /// Width of the largest rendition. `h` is its height.
     w: u32,
     h: u32,
-    /// Widths that there are.
+    /// The available widths.
     sizes: Vec<u32>,
-    /// Some pixels of it, as a `data:` URL.
+    /// A blurred placeholder, as a `data:` URL.
     blur: String,
-    /// Of a film: how long it is, ms.
+    /// A video's duration in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     film_ms: Option<u64>,
 }
 
-/// An item's pictures and films.
+/// An item's images and videos.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Goods)]
 pub(crate) struct Gallery {
-    /// In the order in which they are shown.
+    /// In display order.
     items: Vec<GoodBody>,
 }
 
@@ -93,7 +94,7 @@ impl Gallery {
             .iter()
             .filter(|good| good.stage == Stage::Ready || own && good.stage != Stage::Gone)
             .map(|good| {
-                // Where each node has a store of its own, its files are there only.
+                // Without a shared store, only the node that processed it has the files.
                 let away = |node: &&placement::Node| !shared && node.id != me && node.id.0 == good.node;
                 let node = map.nodes.values().find(away);
                 let host = match node {
@@ -117,14 +118,14 @@ impl Gallery {
     }
 }
 
-/// Where a picture's or film's files are; behind a seal, if addresses are to end.
+/// The base URL of an image's or video's files, signed if URLs expire.
 fn at(state: &State, host: &str, auction: &Id, good: &Id) -> String {
     let plain = format!("{}/goods/{auction}/{good}", host.trim_end_matches('/'));
     let span_ms = u64::from(state.options.items_sign_h) * 3_600_000;
     if span_ms == 0 {
         return plain;
     }
-    // The same for a while, and good for one to two spans.
+    // Rounding keeps the URL stable for one period and valid for one to two.
     let end_ms = (wall_ms() / span_ms + 2) * span_ms;
     let seal = state
         .seals
@@ -132,12 +133,12 @@ fn at(state: &State, host: &str, auction: &Id, good: &Id) -> String {
     format!("{plain}/until/{seal}")
 }
 
-/// What a seal is for.
+/// The purpose string that binds a signature to one image or video.
 fn sealed(auction: &str, good: &str) -> String {
     format!("goods {auction}/{good}")
 }
 
-/// What an item looks like. Its seller sees what isn't ready, too.
+/// List an item's images and videos. The seller also sees those that are not ready.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/goods", operation_id = "goods", params(("id" = String, Path)),
     responses((status = 200, body = Gallery), (status = 404, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn list(
@@ -151,17 +152,17 @@ pub(crate) async fn list(
     Ok(axum::Json(Gallery::of(&state, &auction, &goods, own)))
 }
 
-/// The order in which they are shown.
+/// A display order.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = GoodsOrder)]
 pub(crate) struct Arranged {
-    /// The first ones, by id.
+    /// The ids to put first, in order.
     #[schema(max_items = 24)]
     ids: Vec<String>,
 }
 
-/// Puts them in order, by their seller.
+/// Reorder an item's images and videos. For the seller.
 #[utoipa::path(put, path = "/api/v1/auctions/{id}/goods", operation_id = "goods_arrange", params(("id" = String, Path)), request_body = Arranged,
     responses((status = 200, body = Gallery), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 422, body = Problem)))]
@@ -175,14 +176,14 @@ pub(crate) async fn arrange(
     if order.ids.len() > auction::goods::GOODS_MAX {
         return Err(Problem::reason(Reason::Invalid).because("ids: at most 24 of them"));
     }
-    // What no id can be names nothing here.
+    // Malformed ids are ignored like unknown ones.
     let ids = order.ids.iter().filter_map(|id| Id::parse(id)).collect();
     let goods = worker::ask(&state, &auction, user.actor(), Step::Arrange { ids }).await?;
     let goods = goods.map_err(Problem::reason)?;
     Ok(axum::Json(Gallery::of(&state, &auction, &goods, true)))
 }
 
-/// Takes one away, by its seller, a moderator or an operator.
+/// Delete an image or video. For the seller, moderators and operators.
 #[utoipa::path(delete, path = "/api/v1/auctions/{id}/goods/{good}", operation_id = "goods_drop", params(("id" = String, Path), ("good" = String, Path)),
     responses((status = 200, body = Gallery), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn drop_one(
@@ -208,14 +209,14 @@ pub(crate) async fn drop_one(
         }
         told => told.map_err(Problem::reason)?,
     };
-    // Where each node has a store of its own, the one that has its files deletes them soon.
+    // Without a shared store, the node that has the files deletes them on its next poll.
     if let Some(store) = &state.ports.goods {
         worker::undo(store, &auction, &id).await;
     }
     Ok(axum::Json(Gallery::of(&state, &auction, &goods, true)))
 }
 
-/// The picture that stands for an auction in lists. 204: it has none.
+/// Redirect to an auction's cover image. Returns 204 if it has none.
 #[utoipa::path(get, path = "/goods/{id}/cover", operation_id = "goods_cover", params(("id" = String, Path)),
     responses((status = 302), (status = 204), (status = 404, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn cover(
@@ -223,7 +224,7 @@ pub(crate) async fn cover(
     AuctionPath(auction): AuctionPath,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    // Whoever shows a draft's knows its seller, and asks for its goods.
+    // Drafts have no public cover. Their seller uses the media list.
     seen(&state, &auction, Freshness::AtLeast(0), None).await?;
     let goods = worker::look(&state, &auction).await?;
     let first = Gallery::of(&state, &auction, &goods, false).items.into_iter().next();
@@ -243,13 +244,13 @@ pub(crate) async fn cover(
     Ok(response)
 }
 
-/// Enough for a card: two small ones side by side are as wide as a phone.
+/// The smallest width that is sharp enough for a card on a phone.
 fn smallest(shown: &ShownBody) -> Option<u32> {
     let enough = shown.sizes.iter().copied().find(|width| *width >= 600);
     enough.or_else(|| shown.sizes.last().copied())
 }
 
-/// A file of a picture or film.
+/// Get a file of an image or video.
 #[utoipa::path(get, path = "/goods/{id}/{good}/{file}", operation_id = "goods_file",
     params(("id" = String, Path), ("good" = String, Path), ("file" = String, Path)),
     responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), (status = 403, body = Problem), (status = 404, body = Problem),
@@ -265,7 +266,7 @@ pub(crate) async fn file(
     send(&state, &auction, &good, &name, &headers, FOR_EVER_S).await
 }
 
-/// The same, behind a seal that ends.
+/// Get a file of an image or video through a signed, expiring URL.
 #[utoipa::path(get, path = "/goods/{id}/{good}/until/{seal}/{file}", operation_id = "goods_sealed_file",
     params(("id" = String, Path), ("good" = String, Path), ("seal" = String, Path), ("file" = String, Path)),
     responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), (status = 403, body = Problem), (status = 404, body = Problem),
@@ -284,8 +285,8 @@ pub(crate) async fn sealed_file(
     send(&state, &auction, &good, &name, &headers, left_s).await
 }
 
-/// A file, or a part of it; caches may keep it for so long. AVIF is there a little later than a picture can be seen, if at all: until then it is
-/// answered with WebP, and asked for again in an hour. (Whoever takes the one takes the other, and looks at the bytes.)
+/// Serves a file or a byte range, cacheable for `max_age_s`. AVIF is encoded later, if at all, so a missing AVIF file
+/// falls back to WebP for an hour. Browsers that accept AVIF also accept WebP and sniff the format.
 async fn send(
     state: &State,
     auction: &str,
@@ -322,7 +323,7 @@ async fn send_one(
     if Id::parse(auction).is_none()
         || Id::parse(good).is_none()
         || !is_name(name)
-        // What is written down beside an item's files isn't for others.
+        // The metadata stored next to the files is private.
         || matches!(goods::kind(name), "application/octet-stream" | "application/json")
     {
         return Err(none());
@@ -339,7 +340,7 @@ async fn send_one(
         .filter(|size| *size > 0);
     let size = size.ok_or_else(none)?;
     let etag = format!("{good}.{name}");
-    // Not before it is known to be there: what was taken away is good no longer.
+    // Check existence first, so that a deleted file is never revalidated.
     if has(headers, &etag) {
         return Ok(tagged(StatusCode::NOT_MODIFIED.into_response(), &etag, keep));
     }

@@ -1,7 +1,7 @@
-//! Work on items' pictures and films that isn't done: what goes on, what waits, and what was given up until an operator wants it tried anew.
+//! Operator endpoints that list unfinished media jobs and retry failed ones.
 //!
-//! The shards keep it (`auction::goods`), so each node is asked for those that it leads; what is sought of a shard between two leaders comes with
-//! the next look.
+//! Jobs are stored in the shards, so each node is queried for the shards that it leads. The jobs of a shard without a
+//! leader are missing until the next request.
 
 use super::worker;
 use crate::{
@@ -28,7 +28,7 @@ use utoipa::ToSchema;
 
 const PAGE_MAX: usize = 100;
 
-/// A picture or film that is being made fit to be shown, or should be.
+/// A job that processes an image or video.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Job)]
 pub(crate) struct JobBody {
@@ -37,14 +37,15 @@ pub(crate) struct JobBody {
     seller: String,
     /// `picture` or `film`.
     kind: &'static str,
-    /// `working`, `waiting` (it is tried again by itself) or `given_up` (it isn't).
+    /// `working`, `waiting` (will be retried automatically) or `given_up` (will not).
     work: &'static str,
-    /// How often it was begun.
+    /// The number of attempts.
     tries: u32,
-    /// What went wrong last: `trouble` (its node said why in its log) or `silent` (who was at work on it was heard of no more).
+    /// The last failure: `trouble` (see the node's log) or `silent` (the worker's lease expired).
     #[serde(skip_serializing_if = "Option::is_none")]
     why: Option<String>,
-    /// Unix ms. Given up: since then. Waiting: until then. Working: until then, if nothing is heard of who is at work on it.
+    /// Unix milliseconds: the time of failure if given up, of the next attempt if waiting, or of lease expiry if
+    /// working.
     at_ms: u64,
 }
 
@@ -64,16 +65,16 @@ impl From<Job> for JobBody {
     }
 }
 
-/// A page of work.
+/// A page of media jobs.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct JobPage {
-    /// What was given up first, the newest before the others; then what is under way.
+    /// Failed jobs first, newest first, followed by those in progress.
     items: Vec<JobBody>,
-    /// Ask again with it as `cursor`; `null`: that was all.
+    /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
 }
 
-/// Pictures and films that aren't ready yet, and those that were tried too often. For operators and auditors.
+/// List unfinished and failed media jobs. For operators and auditors.
 #[utoipa::path(get, path = "/api/v1/admin/work", params(PageQuery),
     responses((status = 200, body = JobPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
@@ -102,7 +103,8 @@ pub(crate) async fn list(
     Ok(axum::Json(JobPage { items, next }))
 }
 
-/// Has what was given up tried anew, as often as at first. What is under way already is left as it is. For operators; written down with who asked.
+/// Retry a failed media job with a fresh attempt count. A job in progress is left alone. For operators. Recorded in the
+/// audit log.
 #[utoipa::path(post, path = "/api/v1/admin/work/{id}/{good}/retry", params(("id" = String, Path), ("good" = String, Path)),
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn retry(

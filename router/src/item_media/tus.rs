@@ -1,4 +1,5 @@
-//! Uploads, by the tus protocol (1.0.0; creation and termination): a broken one goes on where it broke off, at any node that has the same store.
+//! Resumable uploads with tus 1.0.0 (creation and termination extensions). An upload can resume at any node that shares
+//! the store.
 //!
 //! ```text
 //!   POST /api/v1/auctions/ID/goods   Upload-Length, Upload-Metadata: filename BASE64   --> 201, Location
@@ -7,7 +8,8 @@
 //!   POST Location                    X-HTTP-Method-Override: what is meant, from where only GET and POST get through
 //! ```
 //!
-//! What a file is, its first bytes say; what is taken here isn't shown, but made into something that is (`workshop`).
+//! The file type is sniffed from the first bytes. Uploads are never served as they are: [`super::worker`] converts
+//! them.
 
 use super::worker;
 use crate::{
@@ -46,18 +48,18 @@ const LENGTH: HeaderName = HeaderName::from_static("upload-length");
 const METADATA: HeaderName = HeaderName::from_static("upload-metadata");
 const MEANT: HeaderName = HeaderName::from_static("x-http-method-override");
 const BYTES: &str = "application/offset+octet-stream";
-/// A connection that brings nothing for so long is broken.
+/// Idle timeout of an upload's body.
 const QUIET: Duration = Duration::from_secs(30);
-/// Longest name of a file, letters.
+/// Maximum file name length in characters.
 const NAME_MAX: usize = 100;
 
-/// What each answer says to a client that speaks tus, a refusal, too.
+/// The `Tus-Resumable` header, which every response to a tus client needs, errors included.
 pub(crate) fn version(request: &Request) -> Option<(HeaderName, HeaderValue)> {
     let speaks = request.headers().contains_key(RESUMABLE) || request.uri().path().starts_with("/api/v1/uploads/");
     speaks.then_some((RESUMABLE, VERSION))
 }
 
-/// An answer to a client that speaks tus.
+/// Builds a tus response with numeric headers.
 fn told(status: StatusCode, headers: &[(HeaderName, u64)]) -> Response {
     let mut response = status.into_response();
     response.headers_mut().insert(RESUMABLE, VERSION);
@@ -67,7 +69,7 @@ fn told(status: StatusCode, headers: &[(HeaderName, u64)]) -> Response {
     response
 }
 
-/// What uploads can do here, for clients that ask before they begin (tus: `OPTIONS`).
+/// Advertises the server's tus capabilities (`OPTIONS`).
 pub(crate) async fn able() -> Response {
     let mut response = told(
         StatusCode::NO_CONTENT,
@@ -79,7 +81,7 @@ pub(crate) async fn able() -> Response {
     response
 }
 
-/// Turns away who speaks another version of tus. (Who names none means ours.)
+/// Rejects other tus versions. A request without `Tus-Resumable` is accepted.
 pub(crate) async fn speak(request: Request, next: Next) -> Response {
     let theirs = request.headers().get(&RESUMABLE);
     if request.method() == Method::OPTIONS || theirs.is_none_or(|version| *version == VERSION) {
@@ -101,7 +103,7 @@ fn number(headers: &HeaderMap, name: &HeaderName) -> Result<u64, Problem> {
     value.ok_or_else(|| Problem::edge(EdgeCode::BadRequest).because(format!("{name} is a number")))
 }
 
-/// What a file is called there: in base64, as tus has it.
+/// Decodes the file name from `Upload-Metadata`.
 fn name(headers: &HeaderMap) -> Option<String> {
     let pairs = headers.get(METADATA)?.to_str().ok()?.split(',');
     let named = pairs
@@ -117,7 +119,7 @@ fn store(state: &State) -> Result<&Store, Problem> {
     state.ports.goods.as_ref().ok_or_else(none)
 }
 
-/// On a node's own disk its log comes first.
+/// On a local disk, free space for the Raft log takes priority over uploads.
 fn has_room(store: &Store, bytes: u64) -> Result<(), Problem> {
     let full = || Problem::edge(EdgeCode::DiskFull);
     store.has_room(bytes).then_some(()).ok_or_else(full)
@@ -128,8 +130,8 @@ fn away(why: object_store::Error) -> Problem {
     Problem::edge(EdgeCode::Unavailable).because("the store gives no answer")
 }
 
-/// Begins to send a picture (JPEG, PNG, GIF, WebP; 30 MB) or a film (MP4, QuickTime, WebM, Matroska; 2 GB, 10 minutes) of an item, by its
-/// seller. `Location` is where the bytes go (tus 1.0.0).
+/// Start uploading an image (JPEG, PNG, GIF, WebP; 30 MB) or a video (MP4, QuickTime, WebM, Matroska; 2 GB, 10
+/// minutes). For the seller. `Location` is the tus 1.0.0 upload URL.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/goods", operation_id = "upload_begin",
     params(("id" = String, Path), ("upload-length" = u64, Header, minimum = 1, maximum = 2147483648_u64), ("upload-metadata" = Option<String>, Header)),
     responses((status = 201), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
@@ -169,7 +171,7 @@ pub(crate) async fn create(
     };
     store.begin(&upload, &head).await.map_err(away)?;
     let mut response = told(StatusCode::CREATED, &[]);
-    // Where each node has a store of its own, it goes on here only.
+    // Without a shared store, the upload can continue only on this node.
     let is_alone = state.routes.map().nodes.len() < 2;
     let here = if store.is_shared() || is_alone {
         String::new()
@@ -182,16 +184,17 @@ pub(crate) async fn create(
     Ok(response)
 }
 
-/// An upload of the caller's.
+/// Loads an upload that belongs to the caller.
 async fn own(store: &Store, upload: &str, user: &User) -> Result<Head, Problem> {
-    // It becomes a part of a path.
+    // Validate the id, because it becomes part of a storage path.
     let id = Id::parse(upload).ok_or_else(|| Problem::reason(Reason::NotFound))?;
     let head = store.head(id.as_str()).await.map_err(away)?;
     let head = head.filter(|head| head.owner == user.id.as_str());
     head.ok_or_else(|| Problem::reason(Reason::NotFound).because("no such upload"))
 }
 
-/// How much of an upload is here. A browser may have put a piece into the bucket that is longer than the file was to be: such a one is forgotten.
+/// The upload's offset. Deletes an upload that exceeds its declared length, which a direct `PUT` to the bucket can
+/// cause.
 async fn reached(store: &Store, upload: &str, head: &Head) -> Result<u64, Problem> {
     let offset = store.offset(upload).await.map_err(away)?;
     if offset > head.bytes {
@@ -201,7 +204,7 @@ async fn reached(store: &Store, upload: &str, head: &Head) -> Result<u64, Proble
     Ok(offset)
 }
 
-/// How much of an upload is here: where to go on.
+/// Get the offset at which an upload resumes.
 #[utoipa::path(head, path = "/api/v1/uploads/{upload}", operation_id = "upload_look", params(("upload" = String, Path)),
     responses((status = 200), (status = 401), (status = 404), (status = 413)))]
 pub(crate) async fn look(
@@ -215,7 +218,7 @@ pub(crate) async fn look(
     if offset == head.bytes {
         whole(&state, store, &upload, &head, &user).await?;
     } else if offset == 0 && is_known(&state, &upload, &head).await? {
-        // It came, and its pieces aren't needed any more.
+        // The upload was processed and its chunks were deleted.
         offset = head.bytes;
     }
     let mut response = told(StatusCode::OK, &[(OFFSET, offset), (LENGTH, head.bytes)]);
@@ -224,7 +227,8 @@ pub(crate) async fn look(
     Ok(response)
 }
 
-/// More of an upload, from `Upload-Offset` on. 409: it isn't there that it goes on. When all of it is here, it is made fit to be shown.
+/// Append to an upload at `Upload-Offset`. Returns 409 if the offset is wrong. Processing starts when the upload is
+/// complete.
 #[utoipa::path(patch, path = "/api/v1/uploads/{upload}", operation_id = "upload_go_on",
     params(("upload" = String, Path), ("upload-offset" = u64, Header)),
     request_body(content = Vec<u8>, content_type = "application/offset+octet-stream"),
@@ -268,7 +272,7 @@ pub(crate) async fn more(
     Ok(told(StatusCode::NO_CONTENT, &[(OFFSET, offset)]))
 }
 
-/// What an upload is. One that can't be taken is forgotten at once.
+/// Sniffs the upload's type. Deletes an upload that is unsupported or too large.
 async fn kind(store: &Store, upload: &str, head: &Head) -> Result<Kind, Problem> {
     let first = store.first(upload).await.map_err(away)?;
     let refused = match goods::sniff(&first) {
@@ -282,14 +286,14 @@ async fn kind(store: &Store, upload: &str, head: &Head) -> Result<Kind, Problem>
     Err(refused)
 }
 
-/// Whether an upload has become a picture or film, or is about to.
+/// Whether the auction's shard already knows this upload.
 async fn is_known(state: &State, upload: &str, head: &Head) -> Result<bool, Problem> {
     let auction = Id::parse(&head.auction).ok_or_else(|| Problem::reason(Reason::NotFound))?;
     let goods = worker::look(state, &auction).await?;
     Ok(goods.iter().any(|good| good.id.as_str() == upload))
 }
 
-/// All of it is here: the auction's shard hears of it, and work begins. Said twice it is done once.
+/// Registers a complete upload with the auction's shard and starts processing it. Idempotent.
 async fn whole(state: &Arc<State>, store: &Store, upload: &str, head: &Head, user: &User) -> Result<(), Problem> {
     let gone = || Problem::reason(Reason::NotFound);
     let (auction, id) = (
@@ -318,7 +322,7 @@ async fn whole(state: &Arc<State>, store: &Store, upload: &str, head: &Head, use
     Ok(())
 }
 
-/// Forgets an upload.
+/// Cancel an upload.
 #[utoipa::path(delete, path = "/api/v1/uploads/{upload}", operation_id = "upload_end", params(("upload" = String, Path)),
     responses((status = 204), (status = 401, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn end(
@@ -332,8 +336,7 @@ pub(crate) async fn end(
     Ok(told(StatusCode::NO_CONTENT, &[]))
 }
 
-/// Looks at an upload, goes on with it or gives it up, as `X-HTTP-Method-Override` says: from where only GET and POST get through. All else is as
-/// with that method.
+/// Send `HEAD`, `PATCH` or `DELETE` through `X-HTTP-Method-Override`, for networks that allow only `GET` and `POST`.
 #[utoipa::path(post, path = "/api/v1/uploads/{upload}", operation_id = "upload_as_meant",
     params(("upload" = String, Path), ("x-http-method-override" = String, Header, pattern = "^(HEAD|PATCH|DELETE)$")),
     responses((status = 200), (status = 204), (status = 401, body = Problem), (status = 404, body = Problem), (status = 405, body = Problem)))]
@@ -355,7 +358,7 @@ pub(crate) async fn as_meant(
     }
 }
 
-/// From where on a piece is sent.
+/// The offset of a chunk.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = UploadPiece)]
@@ -363,15 +366,15 @@ pub(crate) struct Piece {
     offset: u64,
 }
 
-/// Where it may be put.
+/// A presigned upload URL.
 #[derive(Serialize, ToSchema)]
 #[schema(as = UploadDoor)]
 pub(crate) struct Door {
-    /// `PUT` the piece there within an hour. `null`: this cluster has no bucket; `PATCH` it here.
+    /// `PUT` the chunk here within an hour. `null` if the cluster has no bucket, in which case use `PATCH`.
     url: Option<String>,
 }
 
-/// Lets a client put a piece of an upload into the bucket itself. `HEAD` of the upload then tells that it is there.
+/// Get a presigned URL to upload a chunk directly to the bucket. A `HEAD` request on the upload then confirms it.
 #[utoipa::path(post, path = "/api/v1/uploads/{upload}/door", operation_id = "upload_door", params(("upload" = String, Path)), request_body = Piece,
     responses((status = 200, body = Door), (status = 401, body = Problem), (status = 404, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn door(

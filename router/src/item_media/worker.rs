@@ -1,14 +1,16 @@
-//! Who makes items' pictures and films fit to be shown: the node that took them in, and whoever finds them left lying.
+//! The worker that processes uploaded images and videos. The node that received an upload starts the job, and any
+//! eligible node takes over an abandoned one.
 //!
 //! ```text
-//!   upload whole --Add--> the auction's shard: this node is at work     --goods::work--> Ready, or Fail
-//!                             ^ every few seconds: still at it, so far
-//!   a look round: left lying? --Take--> the same, from the same pieces
+//!   upload complete --Add--> the auction's shard grants a lease --goods::work--> Ready or Fail
+//!                                ^ heartbeat with progress, every few seconds
+//!   poll finds an expired lease --Take--> the same job, from the same chunks
 //! ```
 //!
-//! The shard says whose work it is (`auction::goods`): who was silent for too long, and comes back, is told so and stops. Where each node has a
-//! store of its own, only it can go on with what it took in. What was tried too often lies until an operator wants it tried anew (`http::work`).
-//! While the store gives no answer nothing is taken on, and what was begun counts as no try: all is made afterwards, however long that lasts.
+//! The shard owns the lease: a worker that returns after losing it is rejected and stops. Without a shared store, only
+//! the receiving node can run a job. A job that fails too often waits for an operator (see [`super::jobs`]). While the
+//! store is unreachable no job is claimed and failures do not count as attempts, so an outage of any length loses
+//! nothing.
 
 use crate::{auth::wall_ms, edge::State, http::problem::Problem, metrics};
 use auction::{
@@ -29,25 +31,23 @@ use std::{
 };
 use tokio::{sync::Semaphore, time};
 
-/// How long a worker may be silent.
+/// How long a job stays claimed without a heartbeat.
 pub(crate) const LEASE: Duration = Duration::from_secs(15);
-/// It says how far it is so often.
 const WORD: Duration = Duration::from_secs(2);
-/// Between two looks at what was left lying.
 const LOOK: Duration = Duration::from_secs(3);
-/// What lies for so long, ms, its shard's leader can't do: the store may give no answer to that node alone.
+/// After this delay any node may claim a job, because the store may be unreachable from the shard's leader alone.
 const LATE_MS: u64 = 60_000;
-/// Uploads that nobody goes on with are forgotten after so long, ms; looked at this often.
+/// Age at which an abandoned upload is deleted.
 const STALE_MS: u64 = 24 * 3_600_000;
 const SWEEP: Duration = Duration::from_secs(3_600);
-/// Whoever changed a gallery waits so long at most for it to be written down.
+/// Timeout for saving the gallery manifest.
 const WRITTEN: Duration = Duration::from_secs(3);
-/// Films that a node makes at a time: each takes a core and more.
+/// One video at a time per node, because a transcode takes more than a core.
 static FILMS: Semaphore = Semaphore::const_new(1);
-/// Where what a shard may forget is written down, beside an auction's files.
+/// Location of the gallery manifest among an auction's files. It outlives the shard's own copy.
 const LIST: (&str, &str) = ("gallery", "list.json");
 
-/// A picture or film as it is written down there.
+/// An entry of the gallery manifest. This is a stored format.
 #[derive(Serialize, Deserialize)]
 struct Kept {
     id: String,
@@ -57,13 +57,13 @@ struct Kept {
     said: String,
 }
 
-/// Asks something of an auction's goods.
+/// Applies a media command at the shard's leader and saves the resulting manifest.
 pub(crate) async fn ask(state: &State, auction: &AuctionId, actor: Actor, step: Step) -> Result<Shown, Problem> {
     let (shard, shards) = (state.routes.shard_of(auction), &state.ports.shards);
     let ask = Ask {
         auction: auction.clone(),
         actor,
-        // The leader says when.
+        // The leader sets the time.
         now_ms: 0,
         step,
     };
@@ -78,7 +78,7 @@ pub(crate) async fn ask(state: &State, auction: &AuctionId, actor: Actor, step: 
     Ok(shown)
 }
 
-/// An auction's goods, as a replica has them, or as they were written down when its shard had forgotten them.
+/// Reads an auction's media from a replica, or from the manifest if the shard no longer has it.
 pub(crate) async fn look(state: &State, auction: &AuctionId) -> Result<Arc<Vec<Good>>, Problem> {
     let (shard, shards) = (state.routes.shard_of(auction), &state.ports.shards);
     let told = state
@@ -130,19 +130,20 @@ async fn written_down(state: &State, auction: &AuctionId) -> Option<Vec<Good>> {
     Some(kept.into_iter().filter_map(good).collect())
 }
 
-/// Nodes speak for themselves.
+/// The actor for commands that a node issues itself.
 pub(crate) fn system() -> Option<Actor> {
     let rights = Rights::SYSTEM;
     Id::parse("system").map(|id| Actor { id, rights })
 }
 
-/// Says something of a piece of work; why it isn't ours any more, if it isn't. (If nobody leads right now, nobody says so: the
-/// lease is longer than an election.)
+/// Reports on a job. Returns the rejection if this node has lost the lease. An unreachable leader is ignored, because
+/// the lease outlasts an election.
 async fn say(state: &State, auction: &AuctionId, step: Step) -> Option<Reason> {
     ask(state, auction, system()?, step).await.ok()?.err()
 }
 
-/// Deletes what was made of something that nobody wants; whether it is gone. (Of what is another's by now, the files have the same names.)
+/// Deletes the files of removed media and returns whether that succeeded. Never call it for a job that another node
+/// took over, because its files have the same names.
 pub(crate) async fn undo(store: &Store, auction: &AuctionId, good: &Id) -> bool {
     let deleted = store.drop(auction.as_str(), good.as_str()).await;
     if let Err(why) = &deleted {
@@ -151,7 +152,7 @@ pub(crate) async fn undo(store: &Store, auction: &AuctionId, good: &Id) -> bool 
     deleted.is_ok()
 }
 
-/// Takes one out of what was written down, where its shard has forgotten it; what is left.
+/// Removes an entry from the manifest of an auction whose shard no longer has it. Returns the remaining entries.
 pub(crate) async fn strike(state: &State, auction: &AuctionId, good: &Id) -> Result<Arc<Vec<Good>>, Problem> {
     let mut goods = written_down(state, auction).await.unwrap_or_default();
     let at = goods.iter().position(|one| one.id == *good);
@@ -162,7 +163,7 @@ pub(crate) async fn strike(state: &State, auction: &AuctionId, good: &Id) -> Res
     Ok(Arc::new(goods))
 }
 
-/// Makes what this node is at work on, in the background.
+/// Runs a job that this node has claimed, in the background.
 pub(crate) fn begin(state: &Arc<State>, auction: AuctionId, good: Id, kind: Kind) {
     let state = state.clone();
     tokio::spawn(async move {
@@ -207,7 +208,7 @@ async fn make(
         Kind::Picture => goods::Kind::Picture,
         Kind::Film => goods::Kind::Film,
     };
-    // Never closed; a permit that isn't given is nothing to fail for.
+    // The semaphore is never closed.
     let _turn = match kind {
         goods::Kind::Film => FILMS.acquire().await.ok(),
         goods::Kind::Picture => None,
@@ -250,7 +251,7 @@ async fn finish(state: &Arc<State>, store: &Store, auction: &AuctionId, id: Id, 
             )
         }
     };
-    // An election may be under way: said until somebody hears it, or the work is another's.
+    // Retry through an election, until the leader responds or the lease expires.
     let said = async {
         let actor = system()?;
         loop {
@@ -269,7 +270,7 @@ async fn finish(state: &Arc<State>, store: &Store, auction: &AuctionId, id: Id, 
     }
 }
 
-/// Deletes the files of what was taken away, and its upload; then the shard may forget it.
+/// Deletes the files and upload of removed media, and then lets the shard drop its entry.
 async fn clear(state: &State, store: &Store, auction: &AuctionId, id: Id) {
     if !undo(store, auction, &id).await || store.end(id.as_str()).await.is_err() {
         return;
@@ -283,8 +284,8 @@ async fn clear(state: &State, store: &Store, auction: &AuctionId, id: Id) {
     say(state, auction, step).await;
 }
 
-/// Pictures and films that somebody should take on. Where each node has a store of its own, a shard that isn't here may wait for this one:
-/// then each other node is asked once, for all shards that it leads. (One that nobody leads right now is heard of at the next look.)
+/// Lists unclaimed jobs. Without a shared store, a job for this node may be in a shard that it does not replicate, so
+/// every other node is queried once for the shards that it leads. A leaderless shard is picked up by a later poll.
 async fn undone(state: &State, store: &Store) -> Vec<Job> {
     let mut undone = state.ports.shards.undone();
     let (map, me) = (state.routes.map(), state.ports.map.me());
@@ -300,13 +301,13 @@ async fn undone(state: &State, store: &Store) -> Vec<Job> {
     undone
 }
 
-/// Whether somebody may still work on an upload.
+/// Whether a job may still need this upload.
 async fn is_wanted(state: &State, store: &Store, upload: &str) -> object_store::Result<bool> {
     let head = store.head(upload).await?;
     let Some(auction) = head.and_then(|head| Id::parse(&head.auction)) else {
         return Ok(false);
     };
-    // Where nobody can say, it is asked again in an hour.
+    // If the shard is unreachable, keep the upload until the next sweep.
     let Ok(goods) = look(state, &auction).await else {
         return Ok(true);
     };
@@ -314,7 +315,7 @@ async fn is_wanted(state: &State, store: &Store, upload: &str) -> object_store::
     Ok(goods.any(|good| good.id.as_str() == upload && good.is_wanted(wall_ms())))
 }
 
-/// Forgets uploads that nobody goes on with.
+/// Deletes abandoned uploads.
 async fn sweep(state: &State, store: &Store) -> object_store::Result<()> {
     for upload in store.stale(wall_ms().saturating_sub(STALE_MS)).await? {
         if !is_wanted(state, store, &upload).await? {
@@ -324,8 +325,8 @@ async fn sweep(state: &State, store: &Store) -> object_store::Result<()> {
     Ok(())
 }
 
-/// Whether a node goes on with what was left lying. Where all nodes have the same pieces it is up to one of them, the
-/// shard's leader; what that leaves lying, too, anybody takes on.
+/// Whether this node should claim a job. With a shared store that is the shard's leader, or any node once the job is
+/// overdue.
 fn is_ours(good: &Good, me: NodeId, shared: bool, leader: Option<NodeId>, now_ms: u64) -> bool {
     let is_late = good.until_ms.saturating_add(LATE_MS) < now_ms;
     if shared {
@@ -335,7 +336,7 @@ fn is_ours(good: &Good, me: NodeId, shared: bool, leader: Option<NodeId>, now_ms
     }
 }
 
-/// Looks round as long as the edge lives.
+/// Polls for jobs until the edge is dropped.
 pub(crate) async fn run(state: Weak<State>) {
     let mut swept = time::Instant::now();
     loop {
@@ -395,7 +396,7 @@ mod tests {
             done_ppm: 0,
             said: String::new(),
         };
-        // all nodes have the same pieces | who leads | it lies for so long, ms | who goes on with it
+        // shared store | leader | unclaimed for (ms) | nodes that claim it
         for (shared, leader, lies_ms, who) in [
             (true, Some(2), 0, &[2][..]),
             (true, Some(2), LATE_MS, &[2]),

@@ -1,7 +1,7 @@
-//! What becomes of a sale: paid, declined, offered to the next bidder, delivered.
+//! Order endpoints: pay, decline, offer to the next bidder, settle and refund.
 //!
-//! Money moves first, words follow: a hold is made before the order says so, under a key that makes it one hold however often it is asked
-//! for; and what the order then refuses (it was offered to somebody else meanwhile) is given back, as is what it never heard of.
+//! A payment is authorized with the provider before the order records it, under an idempotency key per offer. If the
+//! order then rejects the payment, or never learns of it, the authorization is released.
 
 use super::{
     payments::{Owed, Unpaid},
@@ -25,25 +25,25 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
 
-/// An order as those see it whom it concerns.
+/// An order, as its parties see it.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = Order)]
 pub(crate) struct OrderBody {
     auction: String,
     seller: String,
-    /// To whom it is offered, or was last.
+    /// The current or last buyer.
     to: String,
-    /// Minor units.
+    /// In minor units.
     amount: u64,
     currency: String,
-    /// `open` (to be paid), `held` (paid, to be delivered), `settled`, `free` (nobody has it).
+    /// `open` (awaiting payment), `held` (paid, awaiting delivery), `settled` or `free` (no buyer).
     stage: &'static str,
-    /// 1: the winner's; each later one is to the next bidder.
+    /// 1 for the winner, and one more for each second-chance offer.
     offer: u32,
-    /// Until when it is to be paid, unix ms.
+    /// The payment deadline in Unix milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     due_ms: Option<u64>,
-    /// Bidders to whom it may still be offered. Only the seller is told.
+    /// The number of bidders left for second-chance offers. Hidden from the buyer.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<usize>,
 }
@@ -68,7 +68,7 @@ impl OrderBody {
     }
 }
 
-/// An order that concerns somebody; else there is none.
+/// Reads an order. Returns `not_sold` to users who are not a party to it.
 pub(crate) async fn look(state: &Arc<State>, auction: &AuctionId, user: &User) -> Result<Arc<Order>, Problem> {
     let order = deal(state, auction, None).await?;
     if order.concerns(&user.actor()) {
@@ -87,7 +87,7 @@ async fn deal(state: &Arc<State>, auction: &AuctionId, ask: Option<Ask>) -> Resu
         })
 }
 
-/// How a sale's order stands: for its buyer, its seller and operators.
+/// Get an auction's order. For its buyer, its seller and operators.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)),
     responses((status = 200, body = OrderBody), (status = 401, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn order(
@@ -99,35 +99,35 @@ pub(crate) async fn order(
     Ok(axum::Json(OrderBody::of(&auction, &order, &user)))
 }
 
-/// What is wanted of an order.
+/// An action on an order.
 #[derive(Deserialize, ToSchema)]
 #[serde(tag = "step", rename_all = "snake_case", deny_unknown_fields)]
 #[schema(as = OrderStep)]
 pub(crate) enum Wanted {
-    /// The buyer pays: the amount is held until the seller has delivered.
+    /// The buyer pays. The amount is held until the seller delivers.
     Pay {
-        /// What the payment provider's page calls the way to pay.
+        /// The payment method, as the provider's page names it.
         #[serde(default)]
         method: String,
     },
-    /// The buyer doesn't want it after all.
+    /// The buyer declines the purchase.
     Decline {},
-    /// The seller says within how many hours it is to be paid; after that it may be offered to the next bidder.
+    /// The seller sets a payment deadline, after which the item may be offered to the next bidder.
     Due {
         #[schema(minimum = 1, maximum = 720)]
         hours: u32,
     },
-    /// To the next bidder, for the most that they bid.
+    /// The seller offers the item to the next bidder, at that bidder's highest bid.
     Offer {},
-    /// Nobody paid in time, and the seller waits no longer: it can't be paid any more.
+    /// The seller ends an overdue offer, which can then no longer be paid.
     End {},
-    /// The seller has delivered: the money is paid out.
+    /// The seller has delivered, and the payment is paid out.
     Settle {},
-    /// The seller can't deliver: the money goes back.
+    /// The seller cannot deliver, and the payment is refunded.
     Release {},
 }
 
-/// Takes an order a step on.
+/// Advance an order: pay, decline, offer, settle or refund.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)), request_body = Wanted,
     responses((status = 200, body = OrderBody), (status = 401, body = Problem), (status = 402, body = Problem),
         (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
@@ -145,7 +145,7 @@ pub(crate) async fn step(
     let ask = |step: &Step| Ask {
         auction: auction.clone(),
         actor: user.actor(),
-        // The leader says when.
+        // The leader sets the time.
         now_ms: 0,
         step: step.clone(),
     };
@@ -159,7 +159,7 @@ pub(crate) async fn step(
             return Err(Problem::reason(Reason::WrongPhase).because("nobody is next"));
         }
         Wanted::Offer {} => {
-            // Nobody else is asked for money before the last one has theirs back.
+            // Refund the previous buyer before the next one can pay.
             let ended = deal(&state, &auction, Some(ask(&Step::End))).await?;
             clear(&state, &auction, &ended).await.map_err(unpaid)?;
             Step::Offer
@@ -184,7 +184,8 @@ pub(crate) async fn step(
     Ok(axum::Json(OrderBody::of(&auction, &order, &user)))
 }
 
-/// The order, if a step that it refuses was taken before: tapped twice at once, or its answer was lost. What was held for nothing goes back.
+/// After a rejection, returns the order if the same step had already succeeded (a double click or a lost response).
+/// Otherwise releases the authorization that was made for it.
 async fn done(
     state: &Arc<State>,
     auction: &AuctionId,
@@ -194,7 +195,7 @@ async fn done(
 ) -> Result<Option<Arc<Order>>, Problem> {
     let now = match look(state, auction, user).await {
         Err(problem) if problem.status == 404 => None,
-        // Money stays where it is until it is sure whose it is.
+        // Do not release anything while the order's state is unknown.
         now => Some(now?),
     };
     let is_done = |now: &Order| match step {
@@ -211,12 +212,12 @@ async fn done(
     Ok(now)
 }
 
-/// By this buyer, whose answer may have been lost.
+/// Whether this buyer has already paid.
 fn is_paid(order: &Order, user: &User) -> bool {
     order.stage == Stage::Held && order.to == user.id
 }
 
-/// Has the amount held.
+/// Authorizes the payment with the provider.
 async fn pay(
     state: &Arc<State>,
     auction: &AuctionId,

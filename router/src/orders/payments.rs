@@ -1,38 +1,36 @@
-//! Who keeps a buyer's money until the seller has delivered.
+//! The payment provider interface: authorize an amount, and later capture or release it.
 //!
-//! `Payments` is all that an edge asks of a provider: to hold an amount, and later to pay it out or give it back. A hold is asked for
-//! before the order hears of it (`http::orders`), under a key made of auction and offer, so that asking again can't hold twice; a provider
-//! must honour that. Here are the two that need nobody: `Direct`, where people see to it themselves, and `Fake`, for demos and tests.
-//!
-//! Deliberately absent: cards, accounts and their numbers, which a provider's own page takes.
+//! An authorization is requested before the order records it, under an idempotency key made of the auction and the
+//! offer. Providers must honor that key. Card and account details stay on the provider's own pages. [`Direct`] and
+//! [`Fake`] are the built-in providers.
 
 use async_trait::async_trait;
 use auction::{AuctionId, Currency, Id, Money};
 
-/// What is to be held.
+/// A request to authorize a payment.
 #[derive(Clone, Debug)]
 pub struct Owed<'a> {
-    /// For which auction's item.
+    /// The auction.
     pub auction: &'a AuctionId,
-    /// Who pays.
+    /// The buyer.
     pub buyer: &'a Id,
-    /// How much.
+    /// The amount in minor units.
     pub amount: Money,
-    /// Of which money.
+    /// The currency.
     pub currency: Currency,
-    /// The same each time that this is asked: whoever asked before gets the same hold.
+    /// The idempotency key. Repeating it must return the same authorization.
     pub key: &'a str,
-    /// What the buyer chose to pay with, as the provider's page calls it.
+    /// The payment method, as the provider's page names it.
     pub method: &'a str,
 }
 
-/// Why money isn't held, paid out or given back.
+/// Why a provider call failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unpaid {
-    /// The buyer's bank, or the like, says no.
+    /// The payment was declined.
     #[error("declined")]
     Declined,
-    /// Nobody knows: ask again.
+    /// The outcome is unknown, and the call should be retried.
     #[error("the provider gives no answer")]
     Unavailable,
 }
@@ -40,17 +38,17 @@ pub enum Unpaid {
 /// A payment provider.
 #[async_trait]
 pub trait Payments: Send + Sync + 'static {
-    /// Holds the amount; what the provider calls it.
+    /// Authorizes the amount and returns the provider's reference to the hold.
     async fn hold(&self, owed: &Owed<'_>) -> Result<String, Unpaid>;
-    /// Pays it out to the seller. Done before: nothing happens.
+    /// Pays a hold out to the seller. Idempotent.
     async fn settle(&self, hold: &str) -> Result<(), Unpaid>;
-    /// Gives it back to the buyer. Done before: nothing happens.
+    /// Releases a hold to the buyer. Idempotent.
     async fn release(&self, hold: &str) -> Result<(), Unpaid>;
-    /// Gives back what is held under a key, if anything: of an offer that ended unpaid, whose order may not have heard of the hold.
+    /// Releases the hold made under `key`, if any. For offers that ended unpaid, whose order may have missed a hold.
     async fn void(&self, key: &str) -> Result<(), Unpaid>;
 }
 
-/// Buyer and seller see to it themselves.
+/// No provider: buyer and seller arrange payment themselves.
 #[derive(Clone, Copy, Debug)]
 pub struct Direct;
 
@@ -70,7 +68,7 @@ impl Payments for Direct {
     }
 }
 
-/// Holds whatever it is asked to, but for the method `declined`. No money moves.
+/// For demos and tests. Authorizes every method except `declined` and moves no money.
 #[derive(Clone, Copy, Debug)]
 pub struct Fake;
 

@@ -1,7 +1,7 @@
-//! The receipt of a sale: what was sold, to whom, for how much, how it came to that, and the pictures around it.
+//! The receipt of a sale: item, winner, price, final bids and a video clip of the close.
 //!
-//! Nothing of it is stored: it follows from the auction's events and the recording, at any node and at any time. What it says
-//! of the sale goes out twice, from one value: in the receipt, and in the file of the clip, which may travel alone.
+//! Receipts are not stored. Any node derives one from the auction's events and recording. The same sale data is
+//! embedded in the clip's MP4 file, so that the file is self-contained.
 
 use crate::{
     auctions::queries::query,
@@ -24,10 +24,10 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};
 
-/// Bids on a receipt.
+/// Bids shown on a receipt.
 const BIDS: usize = 10;
 
-/// A file of a clip.
+/// A segment file of a clip.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PartBody {
     name: String,
@@ -35,38 +35,37 @@ pub(crate) struct PartBody {
     sha256: String,
 }
 
-/// The sale in pictures.
+/// A video clip of the close.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Clip)]
 pub(crate) struct ClipBody {
     stream: String,
     /// The node that recorded it.
     node: u64,
-    /// HLS.
+    /// URL of the HLS playlist.
     playlist: String,
-    /// False: browsers don't play the playlist (VP8 in MP4); `file` is for download, and some play it whole.
+    /// False if browsers cannot play the playlist (VP8 in MP4). Use `file` instead.
     hls: bool,
-    /// The same as one MP4 file.
+    /// URL of the clip as one MP4 file.
     file: String,
-    /// When the auction closed, unix ms by that node's clock.
+    /// Time of the close in Unix milliseconds, by the recording node's clock.
     sold_at_ms: u64,
-    /// Where in the clip that is, ms.
+    /// Offset of the close within the clip, in milliseconds.
     moment_ms: u64,
     duration_ms: u64,
-    /// False: the last seconds are still to come.
+    /// False while the last seconds are still being recorded.
     whole: bool,
-    /// Something is missing in it.
+    /// Some media is missing.
     lossy: bool,
-    /// Its tracks (RFC 6381).
+    /// The codecs (RFC 6381).
     codecs: Vec<String>,
-    /// Its files after the initialization file.
+    /// The segments that follow the initialization segment.
     parts: Vec<PartBody>,
 }
 
-/// What was sold, to whom, for how much, and how it came to that.
+/// The public facts of a sale.
 ///
-/// Anyone may read it, and it is the same at every node: nothing belongs here that only some may know, or that a node says
-/// of itself.
+/// They are the same on every node and contain nothing private.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Sale)]
 pub(crate) struct SaleBody {
@@ -76,35 +75,35 @@ pub(crate) struct SaleBody {
     currency: String,
     price: u64,
     winner: Option<String>,
-    /// The auction's last event; its `h` binds all before it.
+    /// The auction's last event. Its hash `h` commits to all earlier events.
     close: EventBody,
-    /// The last ten bids that were accepted, oldest first.
+    /// The last ten accepted bids, oldest first.
     bids: Vec<EventBody>,
 }
 
-/// A sale, and where its pictures are.
+/// A sale and its clip.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Receipt)]
 pub(crate) struct ReceiptBody {
     #[serde(flatten)]
     sale: SaleBody,
-    /// Absent: the stream wasn't up then, or wasn't recorded, or another node has it (`shared`).
+    /// Absent if the stream was down or not recorded, or if another node has the recording (see `shared`).
     #[serde(skip_serializing_if = "Option::is_none")]
     clip: Option<ClipBody>,
-    /// False: another node may have the clip.
+    /// False if nodes have separate stores, so that another node may have the clip.
     shared: bool,
 }
 
-/// Which version.
+/// Read consistency.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct ReceiptQuery {
-    /// The `seq` of the close, if the caller has heard of it: no replica that is behind answers then.
+    /// The `seq` of the close, if known. Excludes replicas that are behind it.
     at_least: Option<u64>,
 }
 
 impl SaleBody {
-    /// None: it isn't sold.
+    /// `None` if the auction did not sell.
     pub(crate) fn of(auction: &AuctionId, told: &Told) -> Option<SaleBody> {
         let close = told.tail.iter().rev().find(|event| sold(event))?;
         let bids = told
@@ -126,7 +125,7 @@ impl SaleBody {
         })
     }
 
-    /// The same for the file of its clip.
+    /// The sale as MP4 metadata for the clip.
     pub(crate) fn label(&self) -> Option<Part> {
         let facts = serde_json::to_string(self).ok()?;
         Some(label(&self.title, &facts))
@@ -156,7 +155,7 @@ fn clip_body(auction: &AuctionId, (one, clip): (&Recording, Clip<'_>)) -> ClipBo
     }
 }
 
-/// The receipt of a sale: its last bids, and the pictures around it.
+/// Get the receipt of a sale, with its final bids and a clip of the close.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/receipt", params(("id" = String, Path), ReceiptQuery),
     responses((status = 200, body = ReceiptBody), (status = 404, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn receipt(

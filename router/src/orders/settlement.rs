@@ -1,8 +1,9 @@
-//! Moves the money of offers that have ended: to the seller who delivered, or back to the buyer.
+//! Payouts and refunds for offers that have ended.
 //!
-//! The order decides first, and the provider is asked afterwards, by the edge that heard the step. That edge may die in between, or get no answer,
-//! and nobody has a reason to ask again: the order looks done. So it stays `uncleared` in its shard until the provider has answered, and the
-//! shard's leader goes on asking. Two who ask at once do no harm: `Payments` does nothing twice.
+//! The order records the decision first, and the edge that handled the request then calls the provider. That edge may
+//! crash or time out, and no client would retry, because the order looks finished. So the order stays `uncleared` in
+//! its shard until the provider confirms, and the shard's leader keeps retrying. Concurrent attempts are harmless,
+//! because provider calls are idempotent.
 
 use super::payments::Unpaid;
 use crate::{edge::State, item_media::worker::system, routing::GiveUp};
@@ -17,29 +18,27 @@ use std::{
 };
 use tokio::time;
 
-/// Orders about which the provider is asked at a time.
 const TOGETHER: usize = 16;
-/// A provider that takes longer gives no answer.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// What an offer's hold is asked for under.
+/// The idempotency key of the current offer's authorization.
 pub(crate) fn key(auction: &AuctionId, order: &Order) -> String {
     format!("{auction}.{}", order.offer)
 }
 
-/// How an order stands, by the leader of its shard; after `ask`, if something is asked of it.
+/// Applies the command, if any, at the shard's leader and returns the order.
 pub(crate) async fn deal(state: &State, auction: &AuctionId, ask: Option<Ask>) -> Result<Ordered, GiveUp> {
     let (shard, shards) = (state.routes.shard_of(auction), &state.ports.shards);
     let told = |node| shards.deal(node, shard, auction, ask.clone());
     state.routes.at_leader(shard, told).await
 }
 
-/// Has the money of an offer that has ended moved, and tells its order.
+/// Pays out or refunds an ended offer, and marks the order as cleared.
 pub(crate) async fn clear(state: &State, auction: &AuctionId, order: &Order) -> Result<(), Unpaid> {
     let (payments, key) = (&state.ports.payments, key(auction, order));
     let moved = match order.stage {
         Stage::Settled => payments.settle(&order.hold),
-        // Something may be held of which the order never heard.
+        // There may be a hold that the order never recorded.
         Stage::Free if order.hold.is_empty() => payments.void(&key),
         Stage::Free => payments.release(&order.hold),
         Stage::Open | Stage::Held => return Ok(()),
@@ -54,13 +53,13 @@ pub(crate) async fn clear(state: &State, auction: &AuctionId, order: &Order) -> 
             now_ms: 0,
             step: Step::Clear { offer: order.offer },
         };
-        // If the order doesn't hear it, the provider is asked once more.
+        // If this fails, the retry loop calls the provider again.
         let _ = deal(state, auction, Some(ask)).await;
     }
     Ok(())
 }
 
-/// Clears what was left, as long as the edge lives.
+/// Retries uncleared orders until the edge is dropped.
 pub(crate) async fn run(state: Weak<State>) {
     while let Some(state) = state.upgrade() {
         let mut waiting = 0;
@@ -80,7 +79,7 @@ pub(crate) async fn run(state: Weak<State>) {
     }
 }
 
-/// What waits for the provider, in words for operators.
+/// A warning for operators while payouts or refunds are pending.
 pub(crate) fn ails(state: &State) -> Option<String> {
     let waiting = state.uncleared.load(Ordering::Relaxed);
     (waiting > 0).then(|| format!("payouts and refunds that wait for the payment provider: {waiting}"))

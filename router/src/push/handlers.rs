@@ -1,4 +1,4 @@
-//! Where a browser hears of its person's auctions while no page is open (`crate::push`).
+//! Endpoints that manage a browser's Web Push subscription.
 
 use crate::{
     accounts::profile,
@@ -18,15 +18,15 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
 
-/// The key of ours that browsers subscribe with.
+/// The cluster's VAPID public key.
 #[derive(Serialize, ToSchema)]
 #[schema(as = PushKey)]
 pub(crate) struct KeyBody {
-    /// An `applicationServerKey`: base64url, uncompressed.
+    /// An `applicationServerKey`: an uncompressed point in base64url.
     key: String,
 }
 
-/// By which key a browser subscribes at its push service. 404: this cluster uses none.
+/// Get the key for push subscriptions. Returns 404 if push is disabled.
 #[utoipa::path(get, path = "/api/v1/push", operation_id = "push_key",
     responses((status = 200, body = KeyBody), (status = 404, body = Problem)))]
 pub(crate) async fn key(FromState(state): FromState<Arc<State>>) -> Result<axum::Json<KeyBody>, Problem> {
@@ -34,33 +34,33 @@ pub(crate) async fn key(FromState(state): FromState<Arc<State>>) -> Result<axum:
     Ok(axum::Json(KeyBody { key }))
 }
 
-/// A subscription at a push service, as the browser gives it (`PushSubscription`).
+/// A browser's `PushSubscription`.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = PushSubscription)]
 pub(crate) struct Subscription {
-    /// Where messages go.
+    /// The push service URL.
     endpoint: String,
-    /// Its key, base64url.
+    /// The browser's public key, in base64url.
     p256dh: String,
-    /// Its secret, base64url.
+    /// The authentication secret, in base64url.
     auth: String,
-    /// The key that it was made with, as `GET /api/v1/push` told it.
+    /// The key from `GET /api/v1/push` that the subscription was created with.
     server_key: String,
 }
 
-/// Where one session hears of things.
+/// The push subscription of one session.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = PushWish)]
 pub(crate) struct Wished {
-    /// The session's key, which stays good: it says which browser it is.
+    /// The session's refresh token, which identifies the browser. It is not consumed.
     key: String,
-    /// `null`: nowhere any more.
+    /// `null` unsubscribes.
     to: Option<Subscription>,
 }
 
-/// Has this browser told of the caller's auctions while no page is open, until it signs out.
+/// Subscribe this session to push notifications about the caller's auctions, until it logs out.
 #[utoipa::path(put, path = "/api/v1/me/push", operation_id = "push", request_body = Wished,
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem)))]

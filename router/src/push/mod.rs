@@ -1,15 +1,16 @@
-//! Word of one's own auctions to whoever has no page open: outbid, about to begin, begun, won, offered after all (Web Push, RFC 8030).
+//! Web Push notifications (RFC 8030): outbid, starting soon, started, won, and second-chance offer.
 //!
 //! ```text
-//!   accounts in shards that this node leads --who listens?--> their auctions --looked at: what is `news`?--> queue --> push services (`post`)
+//!   subscribers in shards that this node leads --> poll their auctions --> `triggers` --> queue --> `sender`
 //! ```
 //!
-//! So each person has one node that looks out for them, and another one when that dies. It looks every `push_look_ms`, which makes one word of a race
-//! of bids. It is beside everything else: nobody waits for it, and what happens while a shard changes its leader may stay untold.
+//! The leader of an account's shard notifies that user, so responsibility fails over with leadership. Polling every
+//! `push_look_ms` coalesces a burst of bids into one notification. Delivery is best effort: nothing waits for it, and
+//! changes during a leader election may be missed.
 //!
-//! Only an offer to the next bidder isn't looked for: an order may lie still for weeks. Whoever has it made (`http::orders`) has it told, once.
-//!
-//! Whoever has a page open hears of the same there (`notices.ts`), at once; the browser then shows nothing twice.
+//! Second-chance offers are not polled, because an order can be idle for weeks. The order handler sends that
+//! notification once. An open page shows the same notifications immediately (`notices.ts`), and the browser suppresses
+//! the duplicates.
 
 pub(crate) mod handlers;
 mod sender;
@@ -37,26 +38,23 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 use triggers::{Kind, Seen};
 
-/// Between two looks at what hasn't begun, ms: its start may be put off.
+/// Maximum polling interval for an auction that has not started. Its start time may change.
 const LATER_MS: u64 = 30_000;
-/// Who has had to do with an auction for less than this may have been outbid before the first look, ms.
+/// On the first poll of an auction, only users who joined it this recently are notified of being outbid.
 const NEW_MS: u64 = 30_000;
-/// Newest auctions of a person that are looked at.
+/// Only this many of a user's newest auctions are polled.
 const LOTS: usize = 50;
-/// Auctions that are read at a time.
 const READS: usize = 8;
-/// Newest events that are searched for who led meanwhile.
+/// Recent events scanned for earlier leading bidders.
 const EVENTS: usize = 500;
-/// Words that wait for push services; more are dropped.
+/// Notifications beyond this are dropped.
 const WAITING_MAX: usize = 4_096;
-/// Words that are posted at a time.
 const POSTS: usize = 16;
-/// How often one is tried.
 const TRIES: u32 = 4;
-/// Next bidders who are told of their offers at a time; more aren't told.
+/// Limits concurrent offer notifications. Further ones are dropped.
 static OFFERS: Semaphore = Semaphore::const_new(256);
 
-/// A word to one browser.
+/// A notification for one browser.
 struct Word {
     person: Id,
     session: Id,
@@ -64,13 +62,13 @@ struct Word {
     text: Arc<[u8]>,
 }
 
-/// An auction, and when it is looked at again, unix ms.
+/// An auction's last polled state, and the Unix time in milliseconds of its next poll.
 struct Known {
     seen: Seen,
     next: u64,
 }
 
-/// Looks out for everybody whose account's shard this node leads, until the edge is gone.
+/// Polls and notifies until the edge is dropped.
 pub(crate) async fn run(state: Weak<State>, pause: Duration) {
     let (queue, waiting) = mpsc::channel(WAITING_MAX);
     let posting = state.clone();
@@ -87,7 +85,7 @@ pub(crate) async fn run(state: Weak<State>, pause: Duration) {
     }
 }
 
-/// One look at all auctions that somebody of these has to do with.
+/// Polls the subscribers' auctions that are due.
 async fn look(
     state: &Arc<State>,
     people: &[Arc<Person>],
@@ -137,7 +135,7 @@ async fn look(
     }
 }
 
-/// An auction as it is, and who led it since it was looked at. None: it can't be read right now.
+/// Reads an auction and its leading bidders since the previous poll. `None` if it is unreadable.
 async fn read(state: &State, auction: &AuctionId, before: Option<&Seen>) -> Option<(AuctionView, Vec<Id>)> {
     let since = before.map_or(0, |seen| seen.seq);
     let view = state.routes.read(auction, Freshness::AtLeast(since)).await.ok()?;
@@ -161,7 +159,7 @@ fn tell(queue: &mpsc::Sender<Word>, person: &Person, view: &AuctionView, kind: K
     }
 }
 
-/// One for each browser where somebody listens.
+/// Builds one notification per subscribed session.
 fn words(person: &Person, view: &AuctionView, kind: Kind, price: Money) -> Vec<Word> {
     let definition = &view.definition;
     let text = serde_json::json!({
@@ -183,7 +181,7 @@ fn words(person: &Person, view: &AuctionView, kind: Kind, price: Money) -> Vec<W
     words.collect()
 }
 
-/// Tells the next bidder that a sale has been offered to them. Nobody waits for it.
+/// Notifies the next bidder of a second-chance offer, in the background.
 pub(crate) fn offered(state: &Arc<State>, auction: &AuctionId, order: &Arc<Order>) {
     let Ok(place) = OFFERS.try_acquire() else {
         return metrics::push("full");
@@ -196,7 +194,7 @@ pub(crate) fn offered(state: &Arc<State>, auction: &AuctionId, order: &Arc<Order
     });
 }
 
-/// What they are told. None: they have no account, or nobody could be asked.
+/// `None` if the bidder has no account or a read fails.
 async fn offer(state: &Weak<State>, auction: &AuctionId, order: &Order) -> Option<Vec<Word>> {
     let state = state.upgrade()?;
     let person = state.person(&order.to, Wish::Look).await.ok()?;
@@ -204,7 +202,7 @@ async fn offer(state: &Weak<State>, auction: &AuctionId, order: &Order) -> Optio
     Some(words(&person, &view, Kind::Offered, order.amount))
 }
 
-/// Posts a word, again where that may help. What a service no longer knows, the account forgets.
+/// Sends a notification, with retries. Removes a subscription that the service reports as gone.
 async fn deliver(state: &Weak<State>, word: Word) {
     for attempt in 0..TRIES {
         if attempt > 0 {
@@ -216,7 +214,7 @@ async fn deliver(state: &Weak<State>, word: Word) {
             Posted::Gone => {
                 metrics::push("gone");
                 let session = word.session.clone();
-                // Fails where the session is over: that is as good.
+                // This fails if the session has ended, which removed the subscription anyway.
                 let _ = state.person(&word.person, Wish::Push { session, to: None }).await;
                 return;
             }

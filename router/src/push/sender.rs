@@ -1,9 +1,9 @@
-//! The way to push services: messages that only one browser can read (RFC 8291), under our name (VAPID, RFC 8292).
+//! Sends Web Push messages, encrypted (RFC 8291) and authenticated with VAPID (RFC 8292).
 //!
-//! An address comes from a browser, so it could name anything that this node reaches. Only services that the operator names are posted to.
+//! Endpoint URLs come from browsers, so only the configured push services are contacted, to prevent SSRF.
 //!
-//! The key is made of the cluster's secret: each node signs as any other would. A browser's subscription is bound to the key that it was made
-//! with, so after a rotation the old one signs for those that know it.
+//! The VAPID key is derived from the cluster secret and is the same on every node. A subscription is bound to the key
+//! that it was created with, so old keys keep signing for their subscriptions after a rotation.
 
 use crate::{
     auth::{login::client::Wire, wall_ms},
@@ -26,29 +26,27 @@ use web_push_native::{
     },
 };
 
-/// A service that takes longer is asked again later.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// For so long a word is news, s.
+/// How long the push service keeps an undelivered message.
 const FRESH_S: u64 = 600;
-/// A signed word on who we are holds for so long, s.
+/// Lifetime of a VAPID token.
 const SIGNED_S: u64 = 3_600;
 
-/// What became of a message.
+/// The outcome of sending a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Posted {
     Taken,
-    /// That browser doesn't listen any more.
+    /// The subscription is no longer valid.
     Gone,
-    /// The service doesn't take it from us: our key or our contact isn't to its liking.
+    /// The service rejected the request, usually because of the VAPID key or contact.
     Refused,
     Later,
 }
 
-/// Posts messages.
 pub(crate) struct Post {
-    /// Made for the first message: most nodes of most clusters send none. Absent then: it could not be made.
+    /// Created on first use, because most nodes never send. Holds `None` if creation failed.
     wire: OnceLock<Option<Wire>>,
-    /// The newest first, with its public half.
+    /// Public and private keys, newest first.
     keys: ArcSwap<Vec<(String, SigningKey)>>,
     services: Vec<String>,
     contact: String,
@@ -64,25 +62,25 @@ impl Post {
         }
     }
 
-    /// From now on browsers subscribe with the first one's key, and those that did with another's hear of things, too.
+    /// Rotates the keys. New subscriptions use the first one, and the others keep serving existing subscriptions.
     pub(crate) fn replace(&self, secrets: &[Secret]) {
         self.keys.store(Arc::new(secrets.iter().filter_map(key).collect()));
     }
 
-    /// The key that browsers subscribe with. None: there are no services.
+    /// The public key for new subscriptions, or `None` if push is disabled.
     pub(crate) fn key(&self) -> Option<String> {
         let keys = self.keys.load();
         let (key, _) = keys.first().filter(|_| !self.services.is_empty())?;
         Some(key.clone())
     }
 
-    /// Whether something could be posted there.
+    /// Whether a subscription is well-formed and uses an allowed service and a current key.
     pub(crate) fn takes(&self, to: &Push) -> bool {
         let is_ours = || self.keys.load().iter().any(|(ours, _)| *ours == to.ours);
         self.place(&to.endpoint).is_some() && ears(to).is_some() && is_ours()
     }
 
-    /// An address at a service that the operator names: `HOST`, `*.HOST` for all below it, or a whole origin.
+    /// Parses an endpoint URL if it matches the allowlist: `HOST`, `*.HOST` for subdomains, or a full origin.
     fn place(&self, endpoint: &str) -> Option<Url> {
         let url = Url::parse(endpoint).ok()?;
         let host = url.host_str()?;
@@ -131,7 +129,7 @@ impl Post {
     }
 }
 
-/// The key pair that a secret gives. None: out of 256 numbers none is a key, which doesn't happen.
+/// Derives the VAPID key pair by rejection sampling. In practice it never fails.
 fn key(secret: &Secret) -> Option<(String, SigningKey)> {
     let number = |try_: u8| {
         let mut context = ring::digest::Context::new(&ring::digest::SHA256);
@@ -145,14 +143,14 @@ fn key(secret: &Secret) -> Option<(String, SigningKey)> {
     Some((public, SigningKey::from(&key)))
 }
 
-/// By what a browser hears.
+/// Parses a subscription's public key and authentication secret.
 fn ears(to: &Push) -> Option<(PublicKey, Auth)> {
     let key = PublicKey::from_sec1_bytes(&BASE64.decode(&to.key).ok()?).ok()?;
     let auth = BASE64.decode(&to.auth).ok().filter(|auth| auth.len() == 16)?;
     Some((key, Auth::clone_from_slice(&auth)))
 }
 
-/// Who we are, for one service: a JWT.
+/// Builds the VAPID JWT for one service.
 fn signed(signer: &SigningKey, aud: &str, contact: &str, exp: u64) -> String {
     let mut claims = serde_json::json!({"aud": aud, "exp": exp});
     if !contact.is_empty() {

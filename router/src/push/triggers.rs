@@ -1,18 +1,18 @@
-//! What somebody who is away wants to hear of an auction: the rules of `notices.ts`, between two looks instead of at each event.
+//! Decides which notification a change between two polls triggers. Mirrors the per-event rules in `notices.ts`.
 
 use auction::{AuctionView, Id, Outcome, Phase, people::Ties};
 
-/// So long before its start an auction is announced, ms.
+/// How long before its start an auction is announced.
 const SOON_MS: u64 = 5 * 60_000;
 
-/// What is told.
+/// The kind of a notification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Outbid,
     Soon,
     Begun,
     Won,
-    /// The winner didn't take it: they may. Told when it is offered, not after a look.
+    /// A second-chance offer. Sent by the order handler, not by polling.
     Offered,
 }
 
@@ -28,7 +28,7 @@ impl Kind {
     }
 }
 
-/// An auction as it was at a look.
+/// An auction's state at one poll.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Seen {
     pub(super) seq: u64,
@@ -47,7 +47,7 @@ impl Seen {
         }
     }
 
-    /// What stands for the look before the first: nothing has happened since, but what is near is told.
+    /// The baseline for the first poll: unchanged, except that an imminent start is still announced.
     pub(super) fn at_first(&self) -> Seen {
         Seen {
             is_soon: false,
@@ -64,13 +64,14 @@ impl Seen {
     }
 }
 
-/// How long until it is time to announce an auction, ms. Without a start that is never.
+/// Milliseconds until the auction should be announced, or `u64::MAX` without a start time.
 pub(super) fn wait(view: &AuctionView, now: u64) -> u64 {
     view.start_wall_ms
         .map_or(u64::MAX, |start| start.saturating_sub(SOON_MS).saturating_sub(now))
 }
 
-/// What `who` is to hear of an auction after a look; `led`: who has led it since the one before, that leader included.
+/// The notification for `who`, if any. `led` lists the leading bidders since the previous poll, including the one at
+/// that poll.
 pub(super) fn news((before, now): (&Seen, &Seen), led: &[Id], (who, ties): (&Id, Ties), seller: &Id) -> Option<Kind> {
     if before.is_over() || ties == Ties::default() {
         return None;
@@ -105,7 +106,7 @@ mod tests {
         }
     }
 
-    /// What ann hears who watches and bids, where bob sells.
+    /// Checks the notification for ann, who watches and bids, in an auction that bob sells.
     #[track_caller]
     fn check(before: &Seen, now: &Seen, led: &[&str], expected: Option<Kind>) {
         let id = |text: &str| Id::parse(text).unwrap();
@@ -123,7 +124,7 @@ mod tests {
         check(&scheduled, &near, &[], Some(Kind::Soon));
         check(&near.at_first(), &near, &[], Some(Kind::Soon));
         check(&near, &near, &[], None);
-        // A first look finds who has bid and was outbid before it.
+        // The first poll notices a user who was outbid before it.
         check(
             &live("eve").at_first(),
             &live("eve"),
@@ -133,7 +134,7 @@ mod tests {
         check(&near, &live(""), &[], Some(Kind::Begun));
         check(&live(""), &live("eve"), &["eve"], None);
         check(&live("ann"), &live("eve"), &["ann", "eve"], Some(Kind::Outbid));
-        // Bid and outbid between two looks; and back again.
+        // Took and lost the lead between two polls, and the reverse.
         check(&live("eve"), &live("kim"), &["eve", "ann", "kim"], Some(Kind::Outbid));
         check(&live("ann"), &live("ann"), &["ann", "eve", "ann"], None);
         check(&live("ann"), &over(Outcome::Sold, "ann"), &["ann"], Some(Kind::Won));

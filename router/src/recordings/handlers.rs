@@ -1,7 +1,7 @@
-//! What was recorded of an auction: its list, playlists and files.
+//! Endpoints for an auction's recordings: the list, HLS playlists and media files.
 //!
-//! Only files that a manifest names, and that the caller may see, are ever asked of the store: a path can't lead out of a
-//! recording. Files never change, and their digests are their ETags; playlists are asked for again each time.
+//! Only files that a manifest names and the caller may see are read from the store, which rules out path traversal.
+//! Files are immutable, with their digests as ETags. Playlists are revalidated on every request.
 
 use super::{
     Asked, Piece, Recording, Source, across, asked,
@@ -27,16 +27,15 @@ use serde::Serialize;
 use std::{ops::Range, sync::Arc};
 use utoipa::ToSchema;
 
-/// All that is seen of a recording, as one file.
+/// The visible part of a recording, as one file.
 const ALL: &str = "all.mp4";
-/// The moment of a sale, as one file.
+/// The clip of the close, as one file.
 pub(crate) const SALE: &str = "sale.mp4";
 
 pub(crate) fn path(auction: &AuctionId, stream: &str, file: &str) -> String {
     format!("/api/v1/auctions/{auction}/recordings/{stream}/{file}")
 }
 
-/// The codecs of these pieces.
 pub(crate) fn codecs(recording: &Recording, pieces: &[&Piece]) -> Vec<String> {
     let mut inits: Vec<usize> = pieces.iter().map(|piece| piece.init).collect();
     inits.dedup();
@@ -44,7 +43,7 @@ pub(crate) fn codecs(recording: &Recording, pieces: &[&Piece]) -> Vec<String> {
     known.map(|init| init.codecs.clone()).collect()
 }
 
-/// Whether browsers play it piece by piece. VP8 in MP4 none does.
+/// Whether browsers can play these segments as HLS. None supports VP8 in MP4.
 pub(crate) fn hls_plays(recording: &Recording, pieces: &[&Piece]) -> bool {
     codecs(recording, pieces)
         .iter()
@@ -63,21 +62,21 @@ pub(crate) struct RecordingBody {
     stream: String,
     /// The node that recorded it.
     node: u64,
-    /// `live`: more comes. `whole`: it ended with its stream. `broken_off`: its node ended first.
+    /// `live` (still growing), `whole` (ended with its stream) or `broken_off` (its node failed first).
     state: &'static str,
-    /// When what is seen of it begins, unix ms.
+    /// Start of the visible part, in Unix milliseconds.
     from_ms: u64,
     duration_ms: u64,
     bytes: u64,
-    /// Something is missing in it.
+    /// Some media is missing.
     lossy: bool,
-    /// Its tracks (RFC 6381), once for each time that they changed.
+    /// The codecs (RFC 6381), with one entry per track change.
     codecs: Vec<String>,
-    /// HLS.
+    /// URL of the HLS playlist.
     playlist: String,
-    /// False: browsers don't play the playlist (VP8 in MP4); `file` is for download, and some play it whole.
+    /// False if browsers cannot play the playlist (VP8 in MP4). Use `file` instead.
     hls: bool,
-    /// The same as one MP4 file; absent where the tracks changed in between.
+    /// URL of the recording as one MP4 file. Absent if the tracks changed during it.
     #[serde(skip_serializing_if = "Option::is_none")]
     file: Option<String>,
 }
@@ -86,11 +85,11 @@ pub(crate) struct RecordingBody {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RecordingList {
     items: Vec<RecordingBody>,
-    /// False: other nodes may have others, each its own.
+    /// False if nodes have separate stores, so that other nodes may have other recordings.
     shared: bool,
 }
 
-/// What was recorded of an auction, from its opening until shortly after its close; its seller sees all of it.
+/// List an auction's recordings, from its opening until shortly after its close. The seller sees them in full.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings", params(("id" = String, Path)),
     responses((status = 200, body = RecordingList), (status = 404, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn list(
@@ -123,13 +122,13 @@ pub(crate) async fn list(
     }))
 }
 
-/// Whether the caller has it already.
+/// Whether `If-None-Match` matches the ETag.
 pub(crate) fn has(headers: &HeaderMap, etag: &str) -> bool {
     let asked = headers.get(header::IF_NONE_MATCH).and_then(|value| value.to_str().ok());
     asked.is_some_and(|asked| asked.contains(etag))
 }
 
-/// An answer that caches may keep under its tag.
+/// Sets `ETag` and `Cache-Control`.
 pub(crate) fn tagged(mut response: Response, etag: &str, cache: &str) -> Response {
     for (name, value) in [(header::CACHE_CONTROL, cache), (header::ETAG, &format!("\"{etag}\""))] {
         if let Ok(value) = HeaderValue::from_str(value) {
@@ -156,12 +155,12 @@ fn hls(headers: &HeaderMap, text: String) -> Response {
     tagged(response, &etag, "no-cache")
 }
 
-/// The auction and the rest of a path. What can't be an id names no auction.
+/// A malformed id is a 404.
 fn named(id: &str) -> Result<AuctionId, Problem> {
     Id::parse(id).ok_or_else(|| Problem::reason(Reason::NotFound))
 }
 
-/// A recording as HLS: it grows while its stream is live.
+/// Get a recording's HLS playlist, which grows while the stream is live.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings/{stream}/index.m3u8",
     params(("id" = String, Path), ("stream" = String, Path)),
     responses((status = 200, body = String, content_type = "application/vnd.apple.mpegurl"), (status = 304),
@@ -179,7 +178,7 @@ pub(crate) async fn playlist(
     Ok(hls(&headers, one.playlist(&pieces, whole)))
 }
 
-/// The moment of the sale as HLS.
+/// Get the HLS playlist of the clip of the close.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings/{stream}/sale.m3u8",
     params(("id" = String, Path), ("stream" = String, Path)),
     responses((status = 200, body = String, content_type = "application/vnd.apple.mpegurl"), (status = 304),
@@ -195,8 +194,8 @@ pub(crate) async fn sale(
     Ok(hls(&headers, one.playlist(&clip.pieces, clip.whole)))
 }
 
-/// A file that a playlist names: fragmented MP4, which never changes. And made of them: `all.mp4` (unless the tracks changed in
-/// between) and `sale.mp4`, which has the receipt of its sale in it: title and comment, the comment as JSON.
+/// Get an immutable fragmented MP4 file from a playlist. `all.mp4` joins all segments, unless the tracks changed.
+/// `sale.mp4` is the clip of the close, with the receipt as JSON in its comment tag.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings/{stream}/{file}",
     params(("id" = String, Path), ("stream" = String, Path), ("file" = String, Path)),
     responses((status = 200, content_type = "video/mp4"), (status = 206, content_type = "video/mp4"), (status = 304),
@@ -215,7 +214,7 @@ pub(crate) async fn file(
         ALL => (one.joined(&pieces, None), "no-cache"),
         SALE => {
             let clip = told.clip().filter(|(of, _)| of.stream == stream);
-            // What closed unsold has pictures of its close, but no receipt to tell of.
+            // An unsold auction has a clip but no receipt.
             let label = SaleBody::of(&auction, &told).and_then(|sale| sale.label());
             let parts = clip.and_then(|(_, clip)| one.joined(&clip.pieces, label));
             (parts, "no-cache")
@@ -247,7 +246,8 @@ pub(crate) async fn file(
     Ok(tagged(sent(body, "video/mp4", size, range, part), &etag, cache))
 }
 
-/// Parts of files and of what was made, one after the other. What fails with the first is a problem, not a broken answer.
+/// Streams the parts in order. The first is opened eagerly, so that its failure is an error response and not a broken
+/// stream.
 async fn read(
     state: &Arc<State>,
     auction: AuctionId,
@@ -276,7 +276,7 @@ async fn read(
     Ok(Body::from_stream(first.chain(rest.try_flatten())))
 }
 
-/// What of a file is wanted: a range only of the very file that the caller has begun.
+/// The requested byte range. `Range` is ignored unless `If-Range` matches.
 pub(crate) fn wanted(headers: &HeaderMap, sha256: &str, size: u64) -> Asked {
     let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let same = text(header::IF_RANGE).is_none_or(|etag| etag.trim_matches('"') == sha256);
@@ -291,7 +291,7 @@ pub(crate) fn no_such_range(size: u64) -> Response {
     response
 }
 
-/// A file, or a part of it.
+/// Builds a 200 or 206 response for a file.
 pub(crate) fn sent(body: Body, kind: &'static str, size: u64, range: Range<u64>, part: bool) -> Response {
     let mut response = Response::new(body);
     let headers = response.headers_mut();

@@ -1,16 +1,15 @@
-//! A recorded stream as the edge knows it: where a moment of the auction lies in it, what of it anyone may see, and how
-//! players are told. Values in, values out.
+//! Recorded streams: maps auction time to recording time, decides which segments are public, and builds HLS playlists
+//! and clips. This file does no I/O.
 //!
 //! ```text
-//!   events: open, held, close ---> Show --.
-//!                                         +--> place a stamp in the recording --> pieces from the opening until shortly
-//!   pieces, each with a moment that ------'    after the close; pieces around a sale --> a playlist of them
-//!   was seen on both clocks (`Mark`)
+//!   events: open, held, close --> Timeline --.
+//!                                            +--> shard time to wall time --> public segments, clip --> playlist
+//!   segments, each with a `Mark` ------------'
 //! ```
 //!
-//! So a sale's clip is never made and never stored: it follows from the recording and the auction's own history, at any node and
-//! at any time. And a camera that runs before the opening, or goes on after the close, stays its seller's affair: the
-//! public sees in a recording what it could have seen live.
+//! The clip of a sale is never stored. Any node derives it from the recording and the auction's events. The public sees
+//! only what it could have watched live, so footage from before the opening or after the close stays private to the
+//! seller.
 
 use auction::{Event, EventKind, Outcome, Stamp};
 use bytes::Bytes;
@@ -22,55 +21,55 @@ pub(crate) mod handlers;
 mod mp4_metadata;
 pub(crate) use mp4_metadata::label;
 
-/// What a sale's clip has before the close, µs.
+/// Length of a clip before the close.
 pub const BEFORE_US: u64 = 10_000_000;
-/// What is seen of a stream after its auction's close, µs; a piece that has begun by then is shown whole.
+/// How much stays public after the close. A segment that starts within this time is shown in full.
 pub const AFTER_US: u64 = 3_000_000;
-/// A recording that isn't complete and got nothing for so long has broken off, µs.
+/// An incomplete recording without a new segment for this long counts as interrupted.
 const QUIET_US: u64 = 30_000_000;
 
-/// One moment on two clocks.
+/// One instant on both the wall clock and the shard clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mark {
-    /// Wall time of the node that recorded, unix µs.
+    /// Unix time on the recording node.
     pub at_us: u64,
-    /// What the auction's clock read then.
+    /// The shard time.
     pub stamp: Stamp,
 }
 
-/// A file that says what the tracks are; players read it first.
+/// An initialization segment, which describes the tracks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Init {
-    /// Its name.
+    /// The file name.
     pub name: String,
-    /// The tracks (RFC 6381).
+    /// The codecs (RFC 6381).
     pub codecs: String,
-    /// Its length.
+    /// The file size.
     pub bytes: u64,
     /// SHA-256 in hex.
     pub sha256: String,
 }
 
-/// Some seconds of a recording; each can be played alone.
+/// A media segment of a few seconds that can be decoded independently.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Piece {
-    /// Its file's name.
+    /// The file name.
     pub name: String,
-    /// Its initialization file: an index into `Recording::inits`.
+    /// Index into [`Recording::inits`].
     pub init: usize,
-    /// When it starts, unix µs.
+    /// Start in Unix time.
     pub start_us: u64,
-    /// How long it is, µs.
+    /// The duration.
     pub duration_us: u64,
-    /// Its file's length.
+    /// The file size.
     pub bytes: u64,
     /// SHA-256 in hex.
     pub sha256: String,
-    /// Something is missing in it or right before it.
+    /// Media was lost in or just before this segment.
     pub lossy: bool,
-    /// Its file never came to the store.
+    /// The file never reached the store.
     pub missing: bool,
-    /// A moment of it on the auction's clock.
+    /// An instant within the segment, on both clocks.
     pub mark: Option<Mark>,
 }
 
@@ -98,31 +97,30 @@ impl Init {
     }
 }
 
-/// One publication of a seller's stream, as it was recorded.
+/// The recording of one publishing session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recording {
     /// The stream's id.
     pub stream: String,
     /// The node that recorded it.
     pub node: u64,
-    /// Nothing comes any more.
+    /// No more segments will be added.
     pub complete: bool,
-    /// Its node ended before the stream did.
+    /// The node stopped before the stream ended.
     pub broken_off: bool,
-    /// Initialization files.
+    /// Initialization segments.
     pub inits: Vec<Init>,
-    /// Its pieces, in order.
+    /// Media segments, in order.
     pub pieces: Vec<Piece>,
 }
 
-/// How far a recording is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Standing {
-    /// More comes.
+    /// Still growing.
     Live,
-    /// It ended with its stream.
+    /// Ended with its stream.
     Whole,
-    /// Its node ended first: it stops at the last piece that was stored.
+    /// Its node stopped first, so it ends at the last stored segment.
     BrokenOff,
 }
 
@@ -136,7 +134,7 @@ impl Standing {
     }
 }
 
-/// What an auction's history says of time: when the public came in and when it went, and how long its clock stood.
+/// An auction's opening, close and clock stalls, in shard time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Show {
     open: Option<Stamp>,
@@ -145,7 +143,7 @@ pub(crate) struct Show {
 }
 
 impl Show {
-    /// Of events in order; the first and the last ones are enough.
+    /// Takes events in order. The first and the most recent ones suffice.
     pub(crate) fn of<'a>(events: impl IntoIterator<Item = &'a Event>) -> Show {
         let mut show = Show::default();
         for event in events {
@@ -163,7 +161,7 @@ impl Show {
         self.open.is_some_and(|open| open <= at) && self.close.is_none_or(|close| at <= close)
     }
 
-    /// Real time between two stamps, µs.
+    /// Wall time in microseconds between two shard times, including stalls.
     fn between(&self, from: Stamp, until: Stamp) -> u64 {
         let stood = self.held.iter().filter(|(at, _)| (from..until).contains(at));
         let stood: u64 = stood.map(|(_, ms)| *ms).sum();
@@ -175,24 +173,23 @@ impl Show {
     }
 }
 
-/// Whether this event is a sale.
+/// Whether the event closes the auction as sold.
 pub(crate) fn sold(event: &Event) -> bool {
     matches!(event.kind, EventKind::Close { outcome: Outcome::Sold })
 }
 
-/// The pieces around a sale.
+/// The segments around the close.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Clip<'a> {
-    /// When the auction closed, unix µs by the node that recorded.
+    /// Unix time of the close on the recording node.
     pub(crate) moment_us: u64,
-    /// What it consists of: at least one, all of one initialization file.
+    /// At least one segment. All share one initialization segment.
     pub(crate) pieces: Vec<&'a Piece>,
-    /// Nothing is added to it any more.
+    /// No more segments will be added.
     pub(crate) whole: bool,
 }
 
 impl Recording {
-    /// How far it is, at a wall time.
     pub(crate) fn standing(&self, now_us: u64) -> Standing {
         let end = self.pieces.last().map_or(0, Piece::end_us);
         match (self.complete, self.broken_off) {
@@ -202,15 +199,14 @@ impl Recording {
         }
     }
 
-    /// Whether nothing will follow these pieces of it, its last ones so far or earlier ones.
+    /// Whether a playlist of these segments is final.
     pub(crate) fn is_over(&self, pieces: &[&Piece], now_us: u64) -> bool {
         self.standing(now_us) != Standing::Live || self.pieces.last() != pieces.last().copied()
     }
 
-    /// When the auction's clock read `stamp`, unix µs. None: it wasn't heard while the auction was on.
+    /// Converts a shard time to Unix microseconds. `None` if no segment was marked while the auction was open.
     ///
-    /// Only moments between opening and close count: a shard's clock stands while nobody needs it, for hours perhaps, and what
-    /// it stood is told to auctions that are on, and to no others.
+    /// Other marks are unusable: an idle shard's clock can stall for hours, and only open auctions record the stalls.
     fn place(&self, stamp: Stamp, show: &Show) -> Option<u64> {
         let marks = || {
             let marks = self.pieces.iter().filter_map(|piece| piece.mark);
@@ -223,7 +219,7 @@ impl Recording {
         Some(mark.at_us.saturating_sub(show.between(stamp, mark.stamp)))
     }
 
-    /// What anyone may see of it: pieces that begin after the opening and not long after the close.
+    /// The public segments: those that start between the opening and shortly after the close.
     pub(crate) fn public(&self, show: &Show) -> Vec<&Piece> {
         let Some(from) = show.open.and_then(|open| self.place(open, show)) else {
             return Vec::new();
@@ -234,7 +230,7 @@ impl Recording {
         self.pieces.iter().filter(seen).collect()
     }
 
-    /// The clip of the close, if this recording has that moment.
+    /// The clip of the close, if this recording covers it.
     pub(crate) fn clip(&self, show: &Show, now_us: u64) -> Option<Clip<'_>> {
         let moment_us = self.place(show.close?, show)?;
         let (from, until) = (moment_us.saturating_sub(BEFORE_US), moment_us + AFTER_US);
@@ -254,9 +250,10 @@ impl Recording {
         })
     }
 
-    /// HLS (RFC 8216) of some of its pieces. `whole`: no more will be added.
+    /// An HLS playlist (RFC 8216) of the segments. `whole` marks it as final.
     ///
-    /// No `EXT-X-DATERANGE` tells of bids: it needs `EXT-X-PROGRAM-DATE-TIME`, and an auction's stamps are no dates.
+    /// Bids are not marked with `EXT-X-DATERANGE`, which needs `EXT-X-PROGRAM-DATE-TIME`, and shard times are not
+    /// dates.
     pub(crate) fn playlist(&self, pieces: &[&Piece], whole: bool) -> String {
         let longest = pieces.iter().map(|piece| piece.duration_us.div_ceil(1_000_000)).max();
         let kind = if whole { "VOD" } else { "EVENT" };
@@ -292,16 +289,16 @@ impl Recording {
     }
 }
 
-/// Where bytes come from.
+/// The source of a part of a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
-    /// A file of the store, by its name.
+    /// A stored file, by name.
     Stored(String),
-    /// They were made for this answer.
+    /// Bytes generated for this response.
     Made(Bytes),
 }
 
-/// One file of the store, or what stands between two in an answer.
+/// A stored file or generated bytes, as one part of a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Part {
     pub(crate) source: Source,
@@ -310,7 +307,7 @@ pub(crate) struct Part {
 }
 
 impl Recording {
-    /// A file by its name, if it belongs to these pieces.
+    /// Finds a file by name among these segments and their initialization segments.
     pub(crate) fn part(&self, pieces: &[&Piece], name: &str) -> Option<Part> {
         let piece = pieces.iter().find(|piece| piece.name == name && !piece.missing);
         let used = |n: usize| pieces.iter().any(|piece| piece.init == n);
@@ -323,8 +320,8 @@ impl Recording {
         piece.map(|piece| piece.part()).or_else(|| Some(init()?.1.part()))
     }
 
-    /// These pieces as one MP4 file: what the tracks are, a label if there is one, then the fragments. None: the tracks
-    /// change in between.
+    /// The parts of one MP4 file: initialization segment, optional metadata, then media segments. `None` if the tracks
+    /// change.
     pub(crate) fn joined(&self, pieces: &[&Piece], label: Option<Part>) -> Option<Vec<Part>> {
         let there: Vec<&&Piece> = pieces.iter().filter(|piece| !piece.missing).collect();
         let init = there.first()?.init;
@@ -340,7 +337,7 @@ impl Recording {
     }
 }
 
-/// Which bytes of which parts a range of all of them together is.
+/// Maps a byte range of the concatenated parts to ranges of the individual parts.
 pub(crate) fn across(parts: &[Part], range: Range<u64>) -> Vec<(Source, Range<u64>)> {
     let mut found = Vec::new();
     let mut begins = 0;
@@ -355,18 +352,18 @@ pub(crate) fn across(parts: &[Part], range: Range<u64>) -> Vec<(Source, Range<u6
     found
 }
 
-/// What of a file is asked for (RFC 9110, 14.2).
+/// A parsed `Range` header (RFC 9110, section 14.2).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Asked {
-    /// All of it: no range, or one that we needn't understand.
+    /// No range, or one that the server may ignore.
     Whole,
-    /// These bytes.
+    /// A satisfiable range.
     Part(Range<u64>),
-    /// Bytes that it doesn't have.
+    /// A range beyond the end of the file.
     None,
 }
 
-/// Reads a `Range` header for a file of so many bytes.
+/// Parses a `Range` header for a file of `size` bytes.
 pub(crate) fn asked(range: Option<&str>, size: u64) -> Asked {
     let number = |text: &str| -> Option<u64> { text.parse().ok().filter(|_| text.bytes().all(|b| b.is_ascii_digit())) };
     let one = range.and_then(|text| text.strip_prefix("bytes="));

@@ -1,28 +1,28 @@
-//! What the file of a clip says of its sale: a box that programs show as the file's title and comment.
+//! Builds the MP4 `meta` box that carries a sale's title and receipt in its clip.
 //!
 //! ```text
 //!   ftyp moov | meta ( hdlr, ilst ( title, comment ) ) | moof mdat, moof mdat, ...
-//!   stored    | made here                              | stored
+//!   stored    | generated                              | stored
 //! ```
 //!
-//! `meta` may stand between any two boxes of a file (ISO/IEC 14496-12, 8.11.1): those who don't know it step over it, and
-//! nothing that is stored has to be read or written anew, as it would for a place within `moov`. Fragments say where their
-//! samples are from their own first byte on, so they may be moved.
+//! `meta` is allowed at file level (ISO/IEC 14496-12, 8.11.1), so no stored box has to be rewritten, as it would be
+//! inside `moov`. Readers that do not know it skip it. Fragments address their samples relative to their own start, so
+//! they can be shifted.
 
 use super::{Part, Source};
 
-/// The title, as iTunes and all after it name it.
+/// The iTunes-style title tag.
 const TITLE: &[u8; 4] = b"\xa9nam";
-/// The comment: the only common entry that takes any text and that programs show whole.
+/// The comment tag, the only common one that takes arbitrary text and is displayed in full.
 const COMMENT: &[u8; 4] = b"\xa9cmt";
-/// Says that `ilst` follows; then a name, which is empty.
+/// The `hdlr` payload that announces an `ilst`, with an empty name.
 const HANDLER: &[u8] = b"\0\0\0\0\0\0\0\0mdirappl\0\0\0\0\0\0\0\0\0";
-/// Of an entry: it is UTF-8, in no language.
+/// Type and locale of a value: UTF-8, no language.
 const UTF8: &[u8] = &[0, 0, 0, 1, 0, 0, 0, 0];
-/// `meta` has a version and flags before its boxes.
+/// Version and flags of the `meta` box.
 const VERSION: &[u8] = &[0; 4];
 
-/// A box: its length, its kind, what is in it. Ours have some kilobytes.
+/// Encodes a box. These are a few kilobytes, so the length fits in 32 bits.
 fn boxed(kind: &[u8; 4], content: &[&[u8]]) -> Vec<u8> {
     let content = content.concat();
     let length = (8 + content.len()) as u32;
@@ -33,7 +33,7 @@ fn entry(kind: &[u8; 4], text: &str) -> Vec<u8> {
     boxed(kind, &[&boxed(b"data", &[UTF8, text.as_bytes()])])
 }
 
-/// The part of a clip's file that says what was sold. The same words give the same bytes, at any node.
+/// Builds the `meta` box. Deterministic, so that the ETag is the same on every node.
 pub(crate) fn label(title: &str, facts: &str) -> Part {
     let list = boxed(b"ilst", &[&entry(TITLE, title), &entry(COMMENT, facts)]);
     let bytes = boxed(b"meta", &[VERSION, &boxed(b"hdlr", &[HANDLER]), &list]);

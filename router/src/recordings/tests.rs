@@ -1,4 +1,4 @@
-//! Recordings of pieces of four seconds, and histories of a few events.
+//! Tests with recordings of four-second segments and short event histories.
 #![allow(clippy::unwrap_used)]
 
 use super::*;
@@ -6,7 +6,7 @@ use auction::Id;
 
 const S: u64 = 1_000_000;
 
-/// Pieces of four seconds from wall second 100 on; the auction's clock read 0 at wall second 90. Every piece bears a moment.
+/// Four-second segments from wall second 100, each with a mark. Shard time is 0 at wall second 90.
 fn recording(pieces: u64) -> Recording {
     let piece = |n: u64| Piece {
         name: format!("{:06}.m4s", n + 1),
@@ -53,7 +53,7 @@ fn event(ct_s: u64, kind: EventKind) -> Event {
     }
 }
 
-/// Opened, held (second, ms), closed: seconds of the auction's clock.
+/// A timeline in seconds of shard time. Stalls are given as (second, duration in ms).
 fn show(open: Option<u64>, held: &[(u64, u64)], close: Option<u64>) -> Show {
     let outcome = Outcome::Sold;
     let held = held.iter().map(|(at, dms)| event(*at, EventKind::Held { dms: *dms }));
@@ -83,16 +83,16 @@ fn the_public_sees_what_it_could_have_seen_live() {
     check(show(Some(11), &[], None), &[2, 3, 4, 5, 6]);
     check(show(Some(11), &[], Some(20)), &[2, 3, 4]);
     check(show(Some(34), &[], Some(50)), &[]);
-    // What an auction that was over before saw of this stream.
+    // An auction that closed before this stream began.
     check(show(Some(1), &[], Some(2)), &[]);
-    // Before the first moment that was seen time is counted back, with what the clock stood.
+    // Before the first mark, time is counted backwards, including stalls.
     check(show(Some(11), &[(12, 1_000)], None), &[1, 2, 3, 4, 5, 6]);
 }
 
 #[test]
 fn a_clock_that_stood_before_the_opening_shows_no_rehearsal() {
     let mut recording = recording(6);
-    // It rested, and its first second of the show is wall second 113.
+    // The shard clock was idle, so the auction opens at wall second 113.
     for (piece, ms) in recording
         .pieces
         .iter_mut()
@@ -114,7 +114,7 @@ fn a_clip_has_the_close_in_it_also_where_the_clock_stood() {
     }
     check(&[], 30, 120, &[3, 4, 5, 6]);
     check(&[], 14, 104, &[1, 2]);
-    // The last moment that was seen before it is stamp 29 s; from there on real time went on for two seconds more.
+    // The last mark before the close is at 29 s, and a stall adds two seconds after it.
     check(&[(29, 2_000)], 30, 122, &[4, 5, 6]);
     check(&[(28, 2_000), (30, 2_000)], 30, 120, &[3, 4, 5, 6]);
 }
@@ -199,7 +199,6 @@ fn pieces_make_one_file_of_which_any_range_can_be_read() {
     assert_eq!(all(&recording), None);
 }
 
-/// The bytes of a part that was made.
 fn made(part: &Part) -> &[u8] {
     match &part.source {
         Source::Made(bytes) => bytes,
@@ -207,7 +206,7 @@ fn made(part: &Part) -> &[u8] {
     }
 }
 
-/// What is in the first box of this kind, found as players do it: from box to box by their lengths.
+/// The payload of the first box of this type, found by skipping from box to box as players do.
 fn inside<'a>(mut boxes: &'a [u8], kind: &[u8; 4]) -> &'a [u8] {
     loop {
         let length = u32::from_be_bytes(boxes[..4].try_into().unwrap()) as usize;
@@ -226,7 +225,7 @@ fn a_label_is_read_back_as_title_and_comment() {
         let label = label(title, facts);
         let bytes = made(&label);
         assert_eq!(label.bytes, bytes.len() as u64);
-        // A version comes before the boxes of `meta`, a type and a language before a text.
+        // Skip the version of `meta`, and the type and locale of each value.
         let meta = &inside(bytes, b"meta")[4..];
         assert_eq!(&inside(meta, b"hdlr")[8..12], b"mdir");
         let text = |kind| &inside(inside(inside(meta, b"ilst"), kind), b"data")[8..];

@@ -1,4 +1,4 @@
-//! The way to Redis: one server or a cluster, made when it is first needed and made again whenever it breaks.
+//! A lazy, automatically reconnecting connection to a single Redis server or a Redis Cluster.
 
 use redis::{
     Client, Cmd, Pipeline, RedisFuture, RedisResult, Value,
@@ -8,12 +8,10 @@ use redis::{
 };
 use std::time::Duration;
 
-/// How long a connection may take to be made.
 const CONNECT: Duration = Duration::from_secs(1);
-/// Between two tries, at most, ms.
 const AGAIN_MS: u64 = 1_000;
 
-/// Cheap to clone: all clones share its connections.
+/// Cheap to clone. Clones share their connections.
 #[derive(Clone)]
 pub(super) enum Wire {
     One(ConnectionManager),
@@ -21,7 +19,7 @@ pub(super) enum Wire {
 }
 
 impl Wire {
-    /// Several addresses with commas between them are of a cluster.
+    /// Several comma-separated URLs select cluster mode.
     pub(super) fn open(urls: &str) -> RedisResult<Wire> {
         let urls: Vec<&str> = urls.split(',').map(str::trim).collect();
         if let [url] = urls[..] {

@@ -1,17 +1,15 @@
-//! What edges share in passing, by Redis: how fast somebody goes, who was shut out, how many watch, and what was said last.
+//! Best-effort state that edges share through Redis: rate limits, token revocations, viewer counts and chat history.
 //!
 //! ```text
-//!   limits    an edge's own buckets decide --what was taken--> one debt for each person --owed by all--> the buckets
-//!   denied    who shuts somebody out ------------------------> a list ------------------> every edge, within a second
-//!   viewers   each edge's number, and who came --------------> a sum, and an estimate --> every room
-//!   chat      a leader's lines ------------------------------> the newest 200 ----------> the next leader, before its first line
+//!   rate limits  local buckets decide --> usage adds to one shared debt per key --> local buckets are lowered
+//!   revocations  the revoking edge -----> a sorted set ---------------------------> every edge, within a second
+//!   viewers      each edge's count -----> a sum and a HyperLogLog ----------------> every room
+//!   chat         the leader's messages -> the latest 200 -------------------------> the next leader
 //! ```
 //!
-//! **Nobody waits for it** but who opens a chat's desk, and then for `PATIENCE` at most. None of it is truth: without Redis, or while it
-//! is gone, each edge goes by what it knows itself, and says so (`ails`). As soon as it answers again (`returns`) it is told once more who was
-//! shut out, and what was said: it may have forgotten all of it.
-//!
-//! Deliberately absent: anything that a bid or a clock needs.
+//! Only opening a chat waits for Redis, for at most `RESPONSE_TIMEOUT`. Nothing here is authoritative, and bids and
+//! clocks never depend on it. Without Redis, each edge uses its local state and reports a warning. After an outage,
+//! revocations and chat history are written again, because Redis may have lost them.
 
 mod connection;
 mod sync;
@@ -40,28 +38,26 @@ use tokio::{
     time,
 };
 
-/// How long an answer may take.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// Words of chats that wait to be kept; more are kept nowhere.
+/// Capacity of the chat write queue. Further writes are dropped.
 const WAITING_MAX: usize = 4_096;
-/// Between two looks whether there is room for those that can wait.
+/// How often low-priority writes check for space in the queue.
 const PAUSE: Duration = Duration::from_millis(10);
-/// Words that are sent together.
 const TOGETHER: usize = 64;
-/// Lines that are kept of each auction, and for how long after the last one, s.
+/// Messages kept per auction, and their TTL after the last write.
 const LINES: i64 = 200;
 const LINES_S: u64 = 86_400;
-/// An edge that is silent for so long has no viewers, ms.
+/// TTL of an edge's viewer count.
 pub(crate) const WATCHING_MS: u64 = 7_000;
-/// How long it is known who came to an auction, s.
+/// TTL of an auction's unique viewer estimate.
 const CAME_S: u64 = 30 * 86_400;
-/// How long it is known who was shut out, ms: no token of somebody with an account lasts longer.
+/// How long revocations are kept. No registered user's access token lasts longer.
 const DENIED_MS: u64 = 86_400_000;
-/// People who are named together.
+/// Revocations per pipeline.
 const PEOPLE: usize = 1_000;
 
-/// One debt for each person: when their bucket is full again, µs by the server's own clock. Takes what was taken, in µs that it takes to
-/// fill again; gives what is owed then.
+/// Adds usage to a key's shared debt and returns the total. As in GCRA, the key stores the server time at which the
+/// bucket is full again. Both values are in microseconds of refill time.
 static OWE: LazyLock<Script> = LazyLock::new(|| {
     Script::new(
         "local t = redis.call('TIME')
@@ -72,7 +68,7 @@ static OWE: LazyLock<Script> = LazyLock::new(|| {
     )
 });
 
-/// A line of chat as it is kept, behind its place.
+/// A chat message as stored in Redis, after its sort key.
 #[derive(Serialize, Deserialize)]
 struct Kept {
     from: String,
@@ -85,40 +81,40 @@ struct Kept {
     at_ms: u64,
 }
 
-/// Some of what was said in an auction's chat, or taken back.
+/// Chat messages or deletions to write for one auction.
 pub(crate) type Word = (AuctionId, Vec<ChatLine>);
 
 struct Inner {
     wire: Wire,
-    /// Why it gives no answer, since it doesn't.
+    /// The last error, while Redis is failing.
     ails: Mutex<Option<String>>,
-    /// How often it answered again.
+    /// Counts recoveries.
     returns: watch::Sender<u64>,
     words: mpsc::Sender<Word>,
 }
 
-/// Edges' common knowledge. Cheap to clone; the default knows nothing.
+/// A handle to the state shared in Redis. Cheap to clone. The default has no Redis and does nothing.
 #[derive(Clone, Default)]
 pub struct Commons(Option<Arc<Inner>>);
 
-/// Who watches an auction.
+/// An auction's audience across all edges.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Watched {
-    /// Sockets at all edges.
+    /// Open subscriptions.
     pub(crate) viewers: u64,
-    /// People who came so far, an estimate.
+    /// Estimated unique viewers so far.
     pub(crate) came: u64,
 }
 
 impl Commons {
-    /// The commons in a Redis at `redis://[[USER]:PASSWORD@]HOST:PORT[/DB]` (`rediss://`: by TLS), or in a cluster, of which some nodes are
-    /// named with commas between them. It need not be there yet.
+    /// Connects lazily to `redis://[[USER]:PASSWORD@]HOST:PORT[/DB]` (`rediss://` for TLS), or to a Redis Cluster given
+    /// as a comma-separated list of such URLs.
     ///
     /// # Errors
-    /// When that is no address.
+    /// If a URL is invalid.
     pub fn open(urls: &str) -> Result<Commons, String> {
         let (words, heard) = mpsc::channel(WAITING_MAX);
-        // What is said of an address may have its password in it.
+        // Drop the error, which may quote a password.
         let wire = Wire::open(urls).map_err(|_| "no address of a Redis".to_owned())?;
         let inner = Arc::new(Inner {
             wire,
@@ -130,7 +126,7 @@ impl Commons {
         Ok(Commons(Some(inner)))
     }
 
-    /// What is missing while Redis is, in words for operators. `None`: nothing, or there is none.
+    /// A warning for operators while a configured Redis is failing.
     #[must_use]
     pub fn ails(&self) -> Option<String> {
         let ails = self.0.as_ref()?.ails.lock();
@@ -143,17 +139,17 @@ impl Commons {
         self.0.is_some()
     }
 
-    /// Whether edges hear of each other by it now.
+    /// Whether Redis is configured and its last request succeeded.
     pub(crate) fn answers(&self) -> bool {
         self.0.as_ref().is_some_and(|inner| inner.ails.lock().is_none())
     }
 
-    /// Changes whenever it answers again: something may have been lost. `None`: there is none.
+    /// Changes after each outage, in which data may have been lost. `None` without Redis.
     pub(crate) fn returns(&self) -> Option<watch::Receiver<u64>> {
         Some(self.0.as_ref()?.returns.subscribe())
     }
 
-    /// Keeps a line for the next leader, soon; or forgets one, if it says that it was taken back.
+    /// Queues a message or a deletion for the history that the next leader loads.
     pub(crate) fn said(&self, auction: &AuctionId, line: &ChatLine) {
         if let Some(inner) = &self.0
             && inner.words.try_send((auction.clone(), vec![line.clone()])).is_err()
@@ -162,7 +158,7 @@ impl Commons {
         }
     }
 
-    /// Room for a word that can wait: half of it all is for those that can't.
+    /// Reserves queue space for a low-priority write. Half of the queue stays free for live messages.
     pub(crate) async fn reserve(&self) -> Option<mpsc::Permit<'_, Word>> {
         let words = &self.0.as_ref()?.words;
         while words.capacity() <= WAITING_MAX / 2 {
@@ -171,7 +167,7 @@ impl Commons {
         words.reserve().await.ok()
     }
 
-    /// The newest lines that leaders before `epoch` have kept of an auction's chat, oldest first.
+    /// Loads the chat history that leaders before `epoch` saved, oldest first.
     pub(crate) async fn recent(&self, auction: &AuctionId, epoch: u64) -> Vec<ChatLine> {
         let Some(inner) = &self.0 else { return Vec::new() };
         let key = lines_key(auction);
@@ -179,7 +175,7 @@ impl Commons {
         ask.arg(&key).arg(-LINES).arg(-1);
         let found: Option<Vec<String>> = inner.cmd("chat", &ask).await;
         let mut lines: Vec<ChatLine> = found.iter().flatten().filter_map(|kept| line(kept)).collect();
-        // A shard that was founded anew counts its leaders from the beginning: what came before is another chat's.
+        // Epochs restart after a restore, so history from a later epoch belongs to a discarded timeline.
         if lines.last().is_some_and(|line| line.chat_epoch >= epoch) {
             let _: Option<u64> = inner.cmd("chat", redis::cmd("DEL").arg(&key)).await;
             lines.clear();
@@ -187,7 +183,7 @@ impl Commons {
         lines
     }
 
-    /// Somebody took from a bucket what takes `taken_us` to fill; how long all edges' takings take, µs.
+    /// Adds usage worth `taken_us` of refill time and returns the total debt across all edges.
     async fn owe(&self, kind: &str, who: &str, taken_us: u64) -> Option<u64> {
         let inner = self.0.as_ref()?;
         let mut wire = inner.wire.clone();
@@ -196,7 +192,7 @@ impl Commons {
         inner.ask("limits", ask.invoke_async(&mut wire)).await
     }
 
-    /// Tokens of these people that end then, or before, are worth nothing any more.
+    /// Publishes revocations as pairs of user and latest revoked expiry.
     pub(crate) async fn deny(&self, people: &[(Id, u64)]) {
         let Some(inner) = &self.0 else { return };
         let now_ms = wall_ms();
@@ -215,7 +211,7 @@ impl Commons {
         }
     }
 
-    /// Who was shut out, as far as it was told after `since_ms`; and when the last of it was.
+    /// Fetches the revocations published after `since_ms`, and the time of the latest one.
     async fn denied(&self, since_ms: u64) -> Option<(Vec<(Id, u64)>, u64)> {
         let mut ask = redis::cmd("ZRANGEBYSCORE");
         ask.arg(DENIED)
@@ -231,7 +227,7 @@ impl Commons {
         Some((found.iter().filter_map(person).collect(), told_ms))
     }
 
-    /// Says how many watch an auction at this node, and who came since that was said last; tells how many do at all `nodes`.
+    /// Publishes this node's viewer count and new viewers, and returns the totals over `nodes`.
     async fn watching(
         &self,
         auction: &AuctionId,
@@ -239,7 +235,7 @@ impl Commons {
         nodes: &[NodeId],
         came: &[u64],
     ) -> Option<Watched> {
-        // In a cluster all that is in braces lies together.
+        // The hash tag keeps an auction's keys in one cluster slot.
         let key = |what: &str| format!("rushroom:{{{auction}}}:{what}");
         let mut ask = redis::pipe();
         let (mine, all) = (key(&format!("watching:{}", me.0)), key("came"));
@@ -258,20 +254,19 @@ impl Commons {
     }
 }
 
-/// People by when it was told that they are shut out: what comes late is heard, too.
+/// A sorted set scored by publication time, so that a revocation published late is still fetched.
 const DENIED: &str = "rushroom:denied";
 
-/// Lines in order of their places, in whatever order they come.
+/// A sorted set in lexicographic order, so that the order of writes does not matter.
 fn lines_key(auction: &AuctionId) -> String {
     format!("rushroom:{{{auction}}}:lines")
 }
 
-/// A place in text, whose order is that of places.
+/// Encodes a message's position so that it sorts lexicographically.
 fn place((chat_epoch, cseq): (u64, u64)) -> String {
     format!("{chat_epoch:016x}-{cseq:016x}")
 }
 
-/// A line as it is kept.
 fn kept(line: &ChatLine) -> String {
     let kept = Kept {
         from: String::from(&line.from),
@@ -285,7 +280,6 @@ fn kept(line: &ChatLine) -> String {
     format!("{} {kept}", place((line.chat_epoch, line.cseq)))
 }
 
-/// A line as it was kept.
 fn line(kept: &str) -> Option<ChatLine> {
     let (place, kept) = kept.split_once(' ')?;
     let (chat_epoch, cseq) = place.split_once('-')?;
@@ -314,7 +308,7 @@ impl Inner {
         self.ask(what, pipe.query_async(&mut wire)).await
     }
 
-    /// An answer, if there is one in time. That there is none is said once, and remembered until there is.
+    /// Runs a request with a timeout and tracks Redis's health. Only transitions are logged.
     async fn ask<T>(&self, what: &'static str, answer: impl Future<Output = RedisResult<T>>) -> Option<T> {
         let answer = match time::timeout(PATIENCE, answer).await {
             Ok(answer) => answer.map_err(|error| error.to_string()),
@@ -344,7 +338,7 @@ impl Inner {
         let (key, mut told) = (lines_key(auction), redis::pipe());
         for line in lines {
             if let Some(ChatAct::Gone(gone)) = line.act {
-                // All that begins with its place and a space: a `!` is the next letter.
+                // The range of members that start with this position and a space. `!` follows the space in ASCII.
                 let (from, to) = (format!("[{} ", place(gone)), format!("({}!", place(gone)));
                 told.cmd("ZREMRANGEBYLEX").arg(&key).arg(from).arg(to).ignore();
             } else {
@@ -357,12 +351,12 @@ impl Inner {
     }
 }
 
-/// Keeps what is said, in its order, as long as somebody may say something.
+/// Writes queued chat messages in order, until the handle is dropped.
 async fn keep(inner: std::sync::Weak<Inner>, mut words: mpsc::Receiver<Word>) {
     let mut some = Vec::with_capacity(TOGETHER);
     while words.recv_many(&mut some, TOGETHER).await > 0 {
         let Some(inner) = inner.upgrade() else { return };
-        // One connection: what is asked first is done first.
+        // The requests share one connection, which preserves their order.
         join_all(some.iter().map(|word| inner.write(word))).await;
         some.clear();
     }

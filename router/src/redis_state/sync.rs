@@ -1,4 +1,4 @@
-//! An edge's rounds: tells the others what happened here, and hears what did there.
+//! The periodic task that synchronizes rate limits, revocations and viewer counts with Redis.
 
 use super::{Commons, Watched};
 use crate::{
@@ -18,17 +18,16 @@ use std::{
 };
 use tokio::{sync::watch, time};
 
-/// Between two rounds of limits: for so long somebody may be quicker at another edge than they may.
+/// Interval of rate limit synchronization. A client can exceed its limit across edges for this long.
 const ROUND: Duration = Duration::from_millis(200);
-/// So many rounds make one of those who were shut out, and of viewers.
+/// Revocations and viewer counts are synchronized once in this many rounds.
 const DENIED_EACH: u64 = 5;
 const VIEWERS_EACH: u64 = 10;
-/// Questions that are asked at a time.
 const TOGETHER: usize = 64;
-/// Edges' clocks may differ by so much, ms.
+/// Tolerated clock skew between edges.
 const CLOCKS_MS: u64 = 5_000;
 
-/// Goes its rounds as long as the edge lives.
+/// Runs until the edge is dropped.
 pub(crate) async fn run(state: Weak<State>) {
     let denials = state.upgrade().and_then(|state| Denials::new(&state.commons));
     let Some(mut denials) = denials else { return };
@@ -47,9 +46,9 @@ pub(crate) async fn run(state: Weak<State>) {
     }
 }
 
-/// How far an edge knows who was shut out at others, and they know it of this one.
+/// This edge's progress in exchanging revocations.
 pub(super) struct Denials {
-    /// When the last was told of whom it has heard.
+    /// Publication time of the latest revocation fetched.
     heard_ms: u64,
     returns: watch::Receiver<u64>,
 }
@@ -61,7 +60,7 @@ impl Denials {
     }
 
     pub(super) async fn share(&mut self, commons: &Commons, tokens: &Tokens) {
-        // Whoever was shut out while nothing was heard was told to nobody.
+        // Revocations made during an outage never reached Redis.
         if self.returns.has_changed().unwrap_or_default() {
             self.returns.mark_unchanged();
             commons.deny(&tokens.denied()).await;
@@ -71,7 +70,7 @@ impl Denials {
             found
                 .iter()
                 .for_each(|(person, until_ms)| tokens.deny(person, *until_ms));
-            // A clock that is fast tells of times that are still to come: what others tell until then is news, too.
+            // Cap at the local time. A fast clock elsewhere would otherwise hide the revocations published until then.
             self.heard_ms = told_ms.min(wall_ms()).max(self.heard_ms);
         }
     }
@@ -91,7 +90,7 @@ async fn limits(commons: &Commons, limits: &Limits) {
     );
 }
 
-/// Adds what was taken here to what is owed by all, and takes what others took.
+/// Adds local usage to the shared debt and lowers the local buckets by the total.
 async fn share<K: Hash + Eq + Clone>(
     commons: &Commons,
     kind: &'static str,
@@ -121,7 +120,7 @@ async fn viewers(state: &Arc<State>) {
             let all = state.commons.watching(&room.id, (me, here), nodes, &came).await;
             match all {
                 Some(Watched { viewers, came }) => room.elsewhere(viewers.saturating_sub(here as u64), came),
-                // They are told next time.
+                // Report them in the next round.
                 None => came.iter().for_each(|who| room.came(*who)),
             }
         }

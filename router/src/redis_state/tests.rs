@@ -1,4 +1,4 @@
-//! Two edges that share a real Redis: one server, and a cluster of three.
+//! Tests of two edges that share a real Redis, as a single server and as a three-node cluster.
 
 #![allow(clippy::unwrap_used)]
 
@@ -40,7 +40,7 @@ fn gone(place: (u64, u64)) -> ChatLine {
     }
 }
 
-/// Waits until the next leader would find these lines.
+/// Waits until a new leader would load exactly these messages.
 async fn recalls(commons: &Commons, lines: &[(u64, u64)]) {
     let until = Instant::now() + timing::limit(Duration::from_secs(20));
     loop {
@@ -54,11 +54,11 @@ async fn recalls(commons: &Commons, lines: &[(u64, u64)]) {
     }
 }
 
-/// What one edge says is what the other hears.
+/// Checks that each kind of state written by one edge is visible to the other.
 async fn check(urls: &str) {
     let [one, two] = [Commons::open(urls).unwrap(), Commons::open(urls).unwrap()];
     let tea = id("tea");
-    // In whatever order; and told twice, as by a leader that lives twice: once is enough.
+    // Writes may be reordered or duplicated.
     for (epoch, cseq) in [(8, 1), (7, 1), (7, 3), (7, 2), (7, 3)] {
         one.said(&tea, &line(epoch, cseq));
     }
@@ -145,7 +145,7 @@ async fn a_server_that_hangs_or_dies_is_told_and_found_again() {
     }
 }
 
-/// Waits until both edges know the same people as shut out, as they go their rounds.
+/// Runs sync rounds until both edges know the same number of revocations.
 async fn agree(edges: &mut [(Commons, Tokens, Denials); 2]) {
     let until = Instant::now() + timing::limit(Duration::from_secs(20));
     loop {
@@ -175,7 +175,7 @@ async fn what_was_said_and_who_was_shut_out_without_redis_is_told_when_it_is_bac
     say(1);
     say(2);
     recalls(&edges[1].0, &[(7, 1), (7, 2)]).await;
-    // It hangs, and then it dies and forgets everything.
+    // Redis first hangs, then crashes and loses its data.
     for (ends, begins, who, left) in [
         ("STOP", "CONT", "m-ann", &[(7, 2), (7, 3)][..]),
         ("KILL", "", "m-bob", &[(7, 2), (7, 3), (7, 5)]),
@@ -204,7 +204,7 @@ async fn who_is_shut_out_after_a_clock_was_fast_is_heard_of_all_the_same() {
     let commons = Commons::open(server.says("REDIS")).unwrap();
     let (tokens, mut denials) = (Tokens::new(&Options::default()), Denials::new(&commons).unwrap());
     let inner = commons.0.as_ref().unwrap();
-    // by a clock that is an hour fast | by one that is right
+    // One revocation from a clock that is an hour fast, then one from a correct clock.
     for (who, told_ms) in [("m-ann", wall_ms() + 3_600_000), ("m-bob", wall_ms())] {
         let told = format!("{} {who}", wall_ms() + 60_000);
         let mut tell = redis::cmd("ZADD");
@@ -216,7 +216,7 @@ async fn who_is_shut_out_after_a_clock_was_fast_is_heard_of_all_the_same() {
     }
 }
 
-/// Without a Redis: what it would be told comes out here.
+/// A handle without a server, and the receiver of its write queue.
 fn untold() -> (Commons, mpsc::Receiver<Word>) {
     let (words, heard) = mpsc::channel(WAITING_MAX);
     let inner = Inner {
@@ -235,7 +235,7 @@ async fn a_redis_that_answers_and_keeps_nothing_is_told_everything_ever_more_sel
     leader.say(&id("tea"), 7, line(0, 1), &Rules::default()).unwrap();
     heard.recv().await.unwrap();
     let returns = &commons.0.as_ref().unwrap().returns;
-    // It fails again as soon as it is told something; then it is well for a while.
+    // Redis fails again after every rewrite, then stays healthy for a while.
     for pauses in [&[0, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300][..], &[0, 2, 4]] {
         for pause in pauses {
             let began = time::Instant::now();

@@ -1,9 +1,9 @@
-//! What a room remembers of its auction, and how far each viewer has read.
+//! A room's buffered frames, and each viewer's position in them. No locks, tasks or I/O.
 //!
-//! Events lie encoded in one ring; a viewer is only a `Cursor` into it. So an event costs one encoding however many
-//! watch, a waiting viewer costs no queue at all, and a slow one can't make anything grow: it falls out of the ring's
-//! reach and is told the newest state, then given a snapshot. What has only a newest value (clock, definition, viewer
-//! count) is a `Cell` with a version. Pure: no locks, no tasks.
+//! Events are encoded once into a ring buffer, and a viewer is only a [`Cursor`] into it. Viewers therefore need no
+//! queues, and a slow one cannot grow memory: it falls out of the ring and gets the latest state, followed by a
+//! snapshot. Values for which only the latest matters (clock, definition, viewer count) are kept in a versioned
+//! [`LatestFrame`].
 //!
 //! ```text
 //!   feed --push--> [ 41 | 42 | 43 | 44 ]      clock v7   changed v1   counts v3   chat [ 9 | 10 ]
@@ -16,26 +16,26 @@ use auction::{AuctionId, AuctionView, Event, Id, Position};
 use axum::extract::ws::Utf8Bytes;
 use std::{cell::OnceCell, collections::VecDeque, sync::Arc};
 
-/// An event and its one encoding.
+/// An event and its encoded frame.
 struct Entry {
     event: Arc<Event>,
     frame: Utf8Bytes,
 }
 
-/// What became of a pushed event.
+/// How an event relates to the end of the buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Pushed {
-    /// The next one.
+    /// It is the next event.
     Next,
-    /// Known already.
+    /// It is a duplicate.
     Old,
-    /// Events before it are missing: the feed broke its promise.
+    /// Earlier events are missing, which violates the feed's contract.
     Gap,
 }
 
-/// The newest events of an auction, encoded, without gaps.
+/// A gapless ring buffer of an auction's latest events.
 pub(super) struct Journal {
-    /// Rises when all viewers must start again from a snapshot.
+    /// Incremented when all viewers must restart from a snapshot.
     pub(super) generation: u64,
     pub(super) epoch: u64,
     /// The newest event's seq.
@@ -62,7 +62,7 @@ impl Journal {
         })
     }
 
-    /// The feed starts (again) at a snapshot. Viewers go on undisturbed if it is where the journal ends.
+    /// Restarts at a snapshot. Viewers are unaffected if the snapshot is exactly at the end of the buffer.
     pub(super) fn restart(&mut self, at: Position) {
         if self.generation > 0 && self.epoch == at.epoch && self.last == at.offset {
             return;
@@ -73,7 +73,7 @@ impl Journal {
         self.entries.clear();
     }
 
-    /// Whether `push` would take this event.
+    /// What `push` would do with this event.
     pub(super) fn place(&self, seq: u64) -> Pushed {
         match seq.checked_sub(self.last) {
             Some(1) => Pushed::Next,
@@ -94,7 +94,8 @@ impl Journal {
         place
     }
 
-    /// Events from before the snapshot that the journal began with, for display and resumes; only if they join up.
+    /// Prepends events from before the initial snapshot, for display and resumption. Ignored unless they are contiguous
+    /// with the buffer.
     pub(super) fn prefill(&mut self, before: Vec<(Arc<Event>, Utf8Bytes)>) {
         let joins = before.last().is_some_and(|(e, _)| e.seq == self.base());
         let whole = before.windows(2).all(|w| w[0].0.seq + 1 == w[1].0.seq);
@@ -108,12 +109,12 @@ impl Journal {
         }
     }
 
-    /// The oldest offset from which what follows is complete.
+    /// The oldest offset after which all events are buffered.
     pub(super) fn base(&self) -> u64 {
         self.last - self.entries.len() as u64
     }
 
-    /// The frames after `seq`, or `None` if some are no longer here.
+    /// The frames after `seq`, or `None` if some were evicted.
     pub(super) fn after(&self, seq: u64) -> Option<impl Iterator<Item = &Utf8Bytes>> {
         let skip = seq.max(self.base()) - self.base();
         (seq >= self.base()).then(|| self.entries.iter().skip(skip as usize).map(|e| &e.frame))
@@ -126,7 +127,7 @@ impl Journal {
     }
 }
 
-/// The newest value of something, and how often it changed.
+/// The latest frame of one kind, with a version counter.
 #[derive(Default)]
 pub(super) struct Cell {
     version: u64,
@@ -147,12 +148,12 @@ impl Cell {
     }
 }
 
-/// The newest chat lines, numbered by the room.
+/// A ring buffer of the latest chat frames, with room-local numbering.
 pub(super) struct ChatRing {
     next: u64,
     lines: VecDeque<((u64, u64), Utf8Bytes)>,
     cap: usize,
-    /// The newest line's place at its desk.
+    /// The `(chat_epoch, cseq)` of the latest message.
     pub(super) last: Option<(u64, u64)>,
 }
 
@@ -175,7 +176,8 @@ impl ChatRing {
         }
     }
 
-    /// Puts word of its end in a line's place, and tells those who have it.
+    /// Replaces a deleted message with its deletion frame, and appends that frame for viewers that already have the
+    /// message.
     pub(super) fn take_back(&mut self, place: (u64, u64), gone: (u64, u64), told: Utf8Bytes) {
         if let Some(line) = self.lines.iter_mut().find(|(at, _)| *at == gone) {
             line.1 = told.clone();
@@ -183,7 +185,7 @@ impl ChatRing {
         self.push(place, told);
     }
 
-    /// Where a joiner begins: the newest `n` are history.
+    /// The start position of a new viewer that gets `n` messages of history.
     fn tail(&self, n: usize) -> u64 {
         self.next - (n.min(self.lines.len()) as u64)
     }
@@ -200,7 +202,7 @@ impl ChatRing {
     }
 }
 
-/// The newest state, for viewers that are behind: encoded when the first of them needs it.
+/// The latest auction state for lagging viewers. Encoded on first use.
 pub(super) struct Newest {
     auction: AuctionId,
     price: u64,
@@ -251,7 +253,7 @@ impl Newest {
     }
 }
 
-/// How far one viewer has read.
+/// One viewer's read position.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Cursor {
     generation: u64,
@@ -265,18 +267,18 @@ pub(crate) struct Cursor {
     felt: u64,
 }
 
-/// What a viewer must be told besides the frames.
+/// The result of a read, apart from its frames.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Turn {
-    /// More waits: come again.
+    /// More frames are ready.
     pub(crate) more: bool,
-    /// It is behind what the ring holds (or the feed began anew): give it a snapshot.
+    /// The viewer needs a snapshot, because it lags too far or the feed restarted.
     pub(crate) snapshot: bool,
-    /// Chat lines that it will never see.
+    /// Chat messages that were evicted before the viewer read them.
     pub(crate) skipped: u64,
 }
 
-/// All that a room shows.
+/// Everything that a room sends to its viewers.
 pub(super) struct Board {
     pub(super) journal: Journal,
     pub(super) newest: Option<Newest>,
@@ -289,9 +291,9 @@ pub(super) struct Board {
     pub(super) chat: ChatRing,
 }
 
-/// Frames of one kind in one turn: between two turns the viewer's verdicts go out.
+/// Maximum frames of one kind per read, so that verdicts can be sent in between.
 const TURN_MAX: usize = 32;
-/// Chat lines that a joiner is shown.
+/// Chat messages sent to a new viewer.
 const CHAT_HISTORY: usize = 50;
 
 impl Board {
@@ -310,7 +312,7 @@ impl Board {
         }
     }
 
-    /// The cursor of a viewer that was given a snapshot at `seq` in mid-way: chat goes on where it was.
+    /// The cursor after a catch-up snapshot at `seq`. Chat continues where it was.
     pub(super) fn moved(&self, old: &Cursor, seq: u64) -> Cursor {
         Cursor {
             chat: old.chat,
@@ -322,7 +324,7 @@ impl Board {
         }
     }
 
-    /// What this viewer hasn't seen, a bounded part of it, in the order of the lanes.
+    /// Appends a bounded batch of the frames that this viewer has not seen, events first.
     pub(super) fn read(&self, at: &mut Cursor, lag_max: u64, out: &mut Vec<Utf8Bytes>) -> Turn {
         let mut turn = Turn::default();
         let behind = self.journal.last.saturating_sub(at.seq);
@@ -348,10 +350,10 @@ impl Board {
         turn
     }
 
-    /// The lanes that go on while a viewer waits for a snapshot.
+    /// Appends the frames other than events. They keep flowing while a viewer waits for a snapshot.
     pub(super) fn read_side(&self, at: &mut Cursor, turn: &mut Turn, out: &mut Vec<Utf8Bytes>) {
         if !turn.more {
-            // A deadline's clock goes after the event that moved it.
+            // A clock frame must follow the event that moved its deadline.
             self.clock.read(&mut at.clock, out);
         }
         self.names.read(&mut at.names, out);
@@ -417,7 +419,7 @@ mod tests {
         (out.iter().map(|f| short(f)).collect(), turn)
     }
 
-    /// A frame as the tables spell it.
+    /// Abbreviates a frame for comparison.
     fn short(frame: &str) -> String {
         let state = serde_json::from_str::<serde_json::Value>(frame)
             .ok()
@@ -488,10 +490,10 @@ mod tests {
         board.journal.restart(Position { epoch: 7, offset: 3 });
         push(&mut board, 4, 4);
         assert_eq!(read(&board, &mut at).0, ["e4"]);
-        // elsewhere: everyone starts again
+        // A restart at another offset forces a snapshot.
         board.journal.restart(Position { epoch: 7, offset: 9 });
         assert!(read(&board, &mut at).1.snapshot);
-        // another epoch, even at the same offset: likewise
+        // So does another epoch, even at the same offset.
         let mut at = board.cursor(9);
         board.journal.restart(Position { epoch: 8, offset: 9 });
         assert!(read(&board, &mut at).1.snapshot);
@@ -534,11 +536,11 @@ mod tests {
         assert!(read(&board, &mut at).0.is_empty());
     }
 
-    /// What happens to a board with one viewer.
+    /// An operation on a room with one viewer.
     #[derive(Clone, Debug)]
     enum Happens {
         Events(u64),
-        /// The feed starts again this far beyond what is known (0: right there), in another epoch or not.
+        /// The feed restarts this far past the end of the buffer, optionally in a new epoch.
         Restart(u64, bool),
         Read,
     }
@@ -553,7 +555,7 @@ mod tests {
     }
 
     proptest::proptest! {
-        /// Whatever happens, a viewer is given every event once and in order, or told to start again.
+        /// A viewer gets every event once and in order, or is told to take a snapshot.
         #[test]
         fn no_gap_is_ever_unseen(story in proptest::collection::vec(happens(), 1..80), cap in 1usize..40) {
             let mut board = board(cap, 0, 0);
@@ -577,7 +579,7 @@ mod tests {
                             proptest::prop_assert_eq!(frame, &format!("e{seen}"));
                         }
                         if turn.snapshot {
-                            // Started again, from a snapshot of this moment.
+                            // Restart from a snapshot of the current state.
                             seen = board.journal.last;
                             at = board.moved(&at, seen);
                         }

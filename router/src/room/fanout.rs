@@ -1,15 +1,14 @@
-//! Who watches a room, and how they are woken: some at a time, and the larger they are in number, the less often.
+//! Wakes a room's viewers in batches, and less often the more viewers there are.
 //!
-//! A write to a viewer costs some 15 µs, so a hundred viewers woken at once are a millisecond or two in which nobody else on
-//! this node gets a turn: not the next auction's bid, not its close. So the audience is told in portions, and whoever is
-//! ready goes between. Then it is left alone for a moment that grows with its size: in a room where much happens,
-//! a viewer gets several events in one write (it reads the board when it is woken, and finds all of them there). News that
-//! comes to a room at rest, a close, and word of the clock go out at once.
+//! A write to one viewer takes about 15 µs. Waking a hundred at once would block other tasks, such as another auction's
+//! bid or close, for a millisecond or two, so the task yields between batches. It then cools down in proportion to the
+//! audience, so that a busy room coalesces several events into one write. The first event in an idle room, a close and
+//! clock updates go out immediately.
 //!
 //! ```text
-//!   event --> wake ------------.   rests 0.5 ms for each viewer, 50 ms at most
-//!                               +--> run: 8 viewers | who is ready | 8 viewers | …
-//!   close, clock --> wake_now -'   at once
+//!   event --> wake ------------.   cooldown: 0.5 ms per viewer, at most 50 ms
+//!                               +--> run: 8 viewers | yield | 8 viewers | …
+//!   close, clock --> wake_now -'   no cooldown
 //! ```
 
 use futures_util::FutureExt as _;
@@ -27,19 +26,19 @@ use tokio::{
     time::{self, Instant},
 };
 
-/// Viewers that are woken at a time: a fraction of a millisecond of writes.
+/// Viewers woken at once, which is a fraction of a millisecond of writes.
 const PORTION: usize = 8;
-/// While all that is ready on this node takes longer than this, each portion is twice as large as the one before.
+/// While a yield takes longer than this, the batch size doubles.
 const PATIENCE: Duration = Duration::from_millis(2);
-/// An audience rests for this long for each of its viewers: telling it takes a few hundredths of a core.
+/// Keeps a room's fan-out to a few percent of a core.
 const REST_EACH: Duration = Duration::from_micros(500);
-/// But no longer than this: nobody sees the difference of a price that is shown 20 times a second.
+/// Twenty price updates per second look continuous.
 const REST_MAX: Duration = Duration::from_millis(50);
 
 /// The viewers of one room.
 #[derive(Default)]
 pub(super) struct Audience {
-    /// Each seat's socket.
+    /// Each subscription's wake-up handle.
     viewers: RwLock<HashMap<u64, Arc<Notify>>>,
     seats: AtomicU64,
     news: Notify,
@@ -47,7 +46,7 @@ pub(super) struct Audience {
 }
 
 impl Audience {
-    /// Sits a viewer down: its seat's number.
+    /// Registers a viewer and returns its subscription id.
     pub(super) fn sit(&self, wake: Arc<Notify>) -> u64 {
         let number = self.seats.fetch_add(1, Ordering::Relaxed);
         self.viewers.write().insert(number, wake);
@@ -62,17 +61,17 @@ impl Audience {
         self.viewers.read().len()
     }
 
-    /// There is news: everyone is woken, soon.
+    /// Wakes all viewers after the cooldown.
     pub(super) fn wake(&self) {
         self.news.notify_one();
     }
 
-    /// There is news that can't wait.
+    /// Wakes all viewers immediately.
     pub(super) fn wake_now(&self) {
         self.urgent.notify_one();
     }
 
-    /// Wakes viewers whenever there is news. Never ends.
+    /// The fan-out loop. Never returns.
     pub(super) async fn run(&self) {
         let mut viewers: Vec<Arc<Notify>> = Vec::new();
         let mut rested = Instant::now();
@@ -81,7 +80,7 @@ impl Audience {
                 () = self.urgent.notified() => {}
                 () = async { self.news.notified().await; time::sleep_until(rested).await } => {}
             }
-            // What came until now is on the board that they are about to read.
+            // Viewers are about to read everything published so far, so drop a pending wake-up.
             let _ = self.news.notified().now_or_never();
             viewers.extend(self.viewers.read().values().cloned());
             rested = Instant::now() + rest(viewers.len());
@@ -91,7 +90,6 @@ impl Audience {
     }
 }
 
-/// Wakes them, a portion at a time.
 async fn tell(viewers: &[Arc<Notify>]) {
     let (mut portion, mut later) = (PORTION, viewers);
     while !later.is_empty() {
@@ -100,7 +98,7 @@ async fn tell(viewers: &[Arc<Notify>]) {
         later = rest;
         let began = Instant::now();
         tokio::task::yield_now().await;
-        // On a node that is busy whatever we do, the last viewer must not wait for a hundred turns.
+        // On a saturated node, larger batches keep the last viewer from waiting through a hundred yields.
         portion = if began.elapsed() > PATIENCE {
             portion * 2
         } else {
@@ -109,7 +107,6 @@ async fn tell(viewers: &[Arc<Notify>]) {
     }
 }
 
-/// How long an audience of this size is left alone.
 fn rest(viewers: usize) -> Duration {
     let viewers = u32::try_from(viewers).unwrap_or(u32::MAX);
     REST_EACH.saturating_mul(viewers).min(REST_MAX)
@@ -119,7 +116,7 @@ fn rest(viewers: usize) -> Duration {
 mod tests {
     use super::*;
 
-    /// An audience that is told, and when (ms) each of its viewers was woken.
+    /// A running fan-out and its viewers' wake-up handles.
     struct Kit {
         audience: Arc<Audience>,
         woken: Vec<Arc<Notify>>,
@@ -142,7 +139,7 @@ mod tests {
     }
 
     impl Kit {
-        /// Everyone was woken, at this time.
+        /// Asserts that every viewer is woken at `ms`.
         async fn all_at(&self, ms: u64) {
             for (n, wake) in self.woken.iter().enumerate() {
                 wake.notified().await;
@@ -196,7 +193,7 @@ mod tests {
         time::sleep(Duration::from_millis(3)).await;
         kit.audience.wake_now();
         kit.all_at(10).await;
-        // It rests again from then on.
+        // The cooldown restarts from here.
         kit.audience.wake();
         kit.all_at(60).await;
     }

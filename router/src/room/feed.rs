@@ -1,9 +1,9 @@
-//! What keeps a room up to date: tasks for the feed, the chat, the clock, doubt, and names; one more tells its audience.
+//! The background tasks of a room: event feed, chat, clock, lag detection, presence, names and fan-out.
 //!
-//! The feed is followed from the nearest replica; when it ends (its node went), it is followed from the next one, from
-//! the last position seen, so viewers notice nothing. A replica that is cut off keeps its stream open and says nothing:
-//! when verdicts, or a look at the leader now and then, speak of versions that the feed doesn't reach within a second,
-//! another replica is followed.
+//! The feed comes from the nearest replica. If it ends, the room resumes from its last position on the next replica,
+//! and viewers notice nothing. A partitioned replica keeps its stream open but silent. The room detects that when
+//! verdicts or a periodic leader read show a version that the feed does not reach within a second, and then switches
+//! replicas.
 
 use super::{
     Door, Room,
@@ -24,22 +24,21 @@ use std::{
 };
 use tokio::{sync::mpsc, time};
 
-/// How often the clock and the viewer count are looked at.
+/// Polling interval for the clock and the viewer count.
 const TICK: Duration = Duration::from_millis(100);
-/// Viewers are told at once when the clock is this far from what they were told, beyond its error, ms.
+/// Drift, beyond the estimate's error, at which viewers get a clock correction.
 const STRAY_MS: u64 = 25;
-/// Viewers are told news of the clock at most so often.
+/// Minimum interval between clock corrections.
 const NEWS_PACE: Duration = Duration::from_millis(50);
-/// How long a feed may stay behind what verdicts say.
+/// How long the feed may lag a known version.
 const STUCK: Duration = Duration::from_secs(1);
-/// How often the leader is asked whether the feed is behind it.
+/// How often the feed is compared with the leader.
 const DOUBT: Duration = Duration::from_secs(2);
-/// Pause between two tries to follow.
 const AGAIN: Duration = Duration::from_millis(50);
-/// How often edges tell each other of their viewers.
+/// How often an edge reports its viewer count to the leader.
 const COUNT: Duration = Duration::from_secs(2);
 
-/// Starts the tasks; they end when the room stops.
+/// Spawns the tasks. They end when the room stops.
 pub(super) fn open(room: &Arc<Room>, unnamed: mpsc::Receiver<Id>) {
     spawn(room, follow(room.clone()));
     spawn(room, chat(room.clone()));
@@ -61,11 +60,11 @@ fn spawn(room: &Arc<Room>, task: impl Future<Output = ()> + Send + 'static) {
     });
 }
 
-/// Why following one replica ended.
+/// Why a subscription to one replica ended.
 enum End {
-    /// The stream ended, stood still, or broke its promise: go on elsewhere.
+    /// The stream ended, stalled or had a gap. Try another replica.
     Elsewhere,
-    /// No replica that was asked has the auction.
+    /// The replica does not have the auction.
     Missing,
 }
 
@@ -74,7 +73,7 @@ async fn follow(room: Arc<Room>) {
     for turn in 0usize.. {
         let near = state.routes.near(room.shard);
         if let Some(node) = near.get(turn % near.len().max(1)) {
-            // What changed before the first event has no number: then all of it is asked for again.
+            // Changes before the first event have no sequence number, so offset 0 needs a new snapshot.
             let from = room.board.lock().journal.position().filter(|at| at.offset > 0);
             let shards = &state.ports.shards;
             let wait = Duration::from_millis(state.options.ask_ms);
@@ -99,7 +98,7 @@ async fn follow(room: Arc<Room>) {
     }
 }
 
-/// Why the auction can't be followed anywhere, if the leader says so, too (a replica may only be behind).
+/// Confirms at the leader that the auction does not exist, because a replica may just be behind.
 async fn missing(room: &Room) -> Option<GiveUp> {
     let read = room.state.routes.read(&room.id, Freshness::Linear).await;
     read.err().filter(|why| matches!(why, GiveUp::NotFound | GiveUp::Lost))
@@ -130,7 +129,7 @@ async fn drain(room: &Arc<Room>, mut items: futures_util::stream::BoxStream<'sta
     End::Elsewhere
 }
 
-/// Takes one item; `false` if events before it are missing.
+/// Applies one feed item. Returns false on a gap.
 async fn take(room: &Arc<Room>, item: FeedItem) -> bool {
     match item {
         FeedItem::Snapshot { position, view } => begin(room, position, *view).await,
@@ -140,7 +139,7 @@ async fn take(room: &Arc<Room>, item: FeedItem) -> bool {
     true
 }
 
-/// The feed starts at a snapshot: the first time, or because what we had couldn't be continued.
+/// Applies a snapshot, which starts the feed or replaces a position that could not be resumed.
 async fn begin(room: &Arc<Room>, position: Position, view: AuctionView) {
     let recent = history(room, position.offset).await;
     recent.iter().for_each(|(event, _)| room.appear_in(event));
@@ -148,7 +147,7 @@ async fn begin(room: &Arc<Room>, position: Position, view: AuctionView) {
         .into_iter()
         .for_each(|id| room.appears(id));
     let goes_on = {
-        // This order of locks everywhere: view, then board.
+        // Lock order everywhere: the cached view, then the room state.
         let mut viewed = room.viewed.lock();
         let mut board = room.board.lock();
         let generation = board.journal.generation;
@@ -158,7 +157,7 @@ async fn begin(room: &Arc<Room>, position: Position, view: AuctionView) {
             board.newest = Some(Newest::of(&view));
             if generation > 0 {
                 metrics::refollowed(true);
-                // The view of the old epoch may bear a larger seq: it must not win over this one.
+                // The old epoch's view may have a higher seq and must not win over this one.
                 *viewed = None;
             }
         }
@@ -168,7 +167,7 @@ async fn begin(room: &Arc<Room>, position: Position, view: AuctionView) {
     room.live
         .store(matches!(view.phase, Phase::Live | Phase::Paused), Ordering::Relaxed);
     if goes_on && position.offset == 0 {
-        // Its viewers go on, too, and may have missed what has no number.
+        // Viewers keep their cursors, and may have missed unnumbered changes.
         change(room, view);
     } else {
         room.viewed(view);
@@ -185,7 +184,7 @@ async fn begin(room: &Arc<Room>, position: Position, view: AuctionView) {
     room.audience.wake();
 }
 
-/// The newest events before a snapshot, for display; none if they can't be had.
+/// Fetches the events just before a snapshot, for display. Empty on failure.
 async fn history(room: &Room, offset: u64) -> Vec<(Arc<Event>, axum::extract::ws::Utf8Bytes)> {
     let n = (room.state.options.recent_max as u64).min(offset);
     if n == 0 {
@@ -207,7 +206,7 @@ async fn history(room: &Room, offset: u64) -> Vec<(Arc<Event>, axum::extract::ws
         .collect()
 }
 
-/// The definition changed before the auction was live.
+/// Publishes a definition change from before the auction went live.
 fn change(room: &Arc<Room>, view: AuctionView) {
     let now = room.state.ports.shards.clock(room.shard).map(|c| c.now);
     let say = Say::Changed {
@@ -220,7 +219,7 @@ fn change(room: &Arc<Room>, view: AuctionView) {
     room.audience.wake();
 }
 
-/// An event, encoded once and shown to all.
+/// Encodes an event once and publishes it to all viewers. Returns false on a gap.
 fn publish(room: &Arc<Room>, event: Arc<Event>) -> bool {
     match room.board.lock().journal.place(event.seq) {
         Pushed::Old => return true,
@@ -258,7 +257,7 @@ fn publish(room: &Arc<Room>, event: Arc<Event>) -> bool {
     true
 }
 
-/// What the clock reads now, for all.
+/// Publishes the current clock frame and returns whether the clock is stalled.
 fn clock(room: &Arc<Room>) -> bool {
     let estimate = room.state.ports.shards.clock(room.shard);
     let held = estimate.is_none_or(|c| c.held);
@@ -272,7 +271,7 @@ fn clock(room: &Arc<Room>) -> bool {
     };
     let say = Say::Clock {
         a: room.id.as_str(),
-        // No reading was ever seen: the newest event's stamp is what is known.
+        // Without a clock sample, fall back to the latest event's time.
         now: estimate.map_or(view.ct.0, |c| c.now.0),
         ends_at,
         s: room.state.monotonic_ms(),
@@ -285,7 +284,7 @@ fn clock(room: &Arc<Room>) -> bool {
     held
 }
 
-/// Chat: followed at the leader, from the last line seen.
+/// Follows the chat at the shard's leader, resuming after the last message.
 async fn chat(room: Arc<Room>) {
     let state = room.state.clone();
     let mut door = room.door.subscribe();
@@ -300,7 +299,7 @@ async fn chat(room: Arc<Room>) {
                     match time::timeout(STUCK, lines.next()).await {
                         Ok(Some(line)) => say(&room, &line),
                         Ok(None) => break,
-                        // Quiet: perhaps because another leads by now.
+                        // The stream is idle and the leader has changed.
                         Err(_) if state.routes.leader(room.shard) != Some(node) => break,
                         Err(_) => {}
                     }
@@ -361,7 +360,7 @@ fn say(room: &Room, line: &ChatLine) {
     room.audience.wake();
 }
 
-/// Tells the leader what was felt here, now and then; and how many watch, where edges don't count by the commons.
+/// Periodically reports reactions to the leader, and also viewer counts while Redis is unavailable.
 async fn feel(room: Arc<Room>) {
     let state = room.state.clone();
     let (mut counted, mut said) = (None::<Instant>, 0);
@@ -369,13 +368,13 @@ async fn feel(room: Arc<Room>) {
         time::sleep(Duration::from_millis(state.options.counts_ms)).await;
         let (felt, viewers) = (room.take_felt(), room.viewers());
         let counts = !state.commons.answers();
-        // Of a room that is empty it is said once.
+        // An empty room is reported only once.
         let due = counts && viewers + said > 0 && counted.is_none_or(|at| at.elapsed() >= COUNT);
         if felt.is_none() && !due {
             continue;
         }
         if let Some(node) = state.routes.leader(room.shard) {
-            // What was felt is lost where it isn't heard: it is no vote.
+            // Reactions are best effort and are not retried.
             let crowd = room.crowd(felt.unwrap_or_default());
             let told = state.ports.chats.react(node, &room.id, crowd);
             let told = time::timeout(Duration::from_millis(state.options.ask_ms), told).await;
@@ -389,7 +388,8 @@ async fn feel(room: Arc<Room>) {
     }
 }
 
-/// Looks at the leader's own state while viewers watch a clock that runs: one cheap read, not a consensus one.
+/// Reads the leader's version while a live auction has viewers, to detect a stale feed. The read is local to the leader
+/// and needs no quorum.
 async fn doubt(room: Arc<Room>) {
     let state = room.state.clone();
     loop {
@@ -409,7 +409,7 @@ async fn doubt(room: Arc<Room>) {
     }
 }
 
-/// Clock, viewer count, and the end of a room that nobody watches.
+/// Publishes clock and viewer count frames, and closes the room when it is idle.
 async fn tick(room: Arc<Room>) {
     let options = &room.state.options;
     let mut news = room.state.ports.shards.clock_news();
@@ -421,8 +421,8 @@ async fn tick(room: Arc<Room>) {
     loop {
         let estimate = room.state.ports.shards.clock(room.shard);
         let held = estimate.is_none_or(|c| c.held);
-        // A hold may be over before it was noticed here: then the clock is behind what viewers were told. News of it is
-        // passed on at once; a clock that strays without is told a few times as often as usual, not at every look.
+        // A stall may end before this edge notices it, leaving viewers' countdowns ahead. An announced clock change is
+        // passed on immediately. Unannounced drift is corrected at most eight times per `clock_ms`.
         let quiet = if heard_news {
             NEWS_PACE
         } else {
@@ -462,7 +462,7 @@ async fn tick(room: Arc<Room>) {
         {
             return;
         }
-        // Two edges tell of a hold at the same time only if neither waits for its next look.
+        // Wake exactly when the clock would count as stalled, so that all edges report the stall together.
         let silence = estimate
             .and_then(|c| c.held_in_ms)
             .map_or(TICK, |ms| Duration::from_millis(ms.into()));

@@ -1,14 +1,14 @@
-//! One auction at this edge: one upstream feed, any number of viewers.
+//! Per-auction fan-out: one upstream feed serves any number of viewers on this edge.
 //!
-//! A `Room` follows the auction's feed, clock and chat once (`feed`), keeps what it needs to show on a `Board`
-//! (`journal`), and wakes viewers (`audience`). Each viewer reads the board at its own pace through its `Seat`. A newcomer starts from
-//! a snapshot (the auction at some version, read from a replica and encoded once for all who come at that version), or
-//! resumes after an offset if everything since then can be given to it.
+//! A [`Room`] follows an auction's events, clock and chat (`feed`), buffers the encoded frames (`event_buffer`) and
+//! wakes its viewers (`fanout`). Each viewer reads at its own pace through a [`Subscription`]. A new viewer resumes
+//! after an offset if all later events are available. Otherwise it starts from a snapshot, which is encoded once per
+//! version.
 //!
-//! Why a snapshot is safe while events pour in: the board's ring holds the events after the version that was read, so
-//! a viewer goes on from that version, whichever it was.
+//! Snapshots need no synchronization with the feed: the buffer holds the events after whichever version was read, and
+//! the viewer continues from there.
 //!
-//! Deliberately absent: who may do what (`socket`), sockets, and any truth.
+//! Rooms hold no authoritative state and do no authorization. See [`crate::ws`] for that.
 
 mod event_buffer;
 mod fanout;
@@ -46,41 +46,40 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// Events that a resume may fetch from upstream beyond the ring; more is a snapshot.
+/// Events older than the buffer that a resume may fetch. Beyond this the viewer gets a snapshot.
 const RESUME_MAX: u64 = 200;
-/// How long a resume waits for an edge that is behind it.
+/// How long a resume waits for this edge to reach the viewer's offset.
 const BEHIND: Duration = Duration::from_secs(1);
-/// A view this fresh serves the next newcomer too, with the events since.
+/// A cached view this recent also serves the next viewer, followed by the events since.
 const FRESH: Duration = Duration::from_millis(50);
 
-/// People who are told to other edges at a time.
+/// New viewers buffered for the next Redis sync.
 const NEWCOMERS_MAX: usize = 10_000;
 
-/// Whether a room can be entered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Door {
     Opening,
     Open,
-    /// It can't be opened, or was closed for want of viewers.
+    /// The room could not be opened, or was closed as idle.
     Gone(GiveUp),
 }
 
-/// The auction as last read or told.
+/// The latest known view of the auction.
 struct Viewed {
     view: AuctionView,
     at: Instant,
-    /// The snapshot frame made of it.
+    /// Its snapshot frame, once encoded.
     snap: Option<Utf8Bytes>,
 }
 
-/// Where a viewer starts.
+/// A viewer's starting point.
 pub(crate) struct Start {
     pub(crate) cursor: Cursor,
-    /// Sent first, never dropped.
+    /// Sent first and never dropped.
     pub(crate) frames: Vec<Utf8Bytes>,
 }
 
-/// One auction at this edge.
+/// One auction's feed and viewers on this edge.
 pub(crate) struct Room {
     pub(crate) id: AuctionId,
     pub(crate) shard: ShardId,
@@ -88,34 +87,34 @@ pub(crate) struct Room {
     door: watch::Sender<Door>,
     board: Mutex<Board>,
     viewed: Mutex<Option<Viewed>>,
-    /// One reader of the auction at a time; the others find its result.
+    /// Serializes snapshot reads, so that concurrent viewers share one result.
     reading: tokio::sync::Mutex<()>,
-    /// The journal's end, for those who wait for it.
+    /// The latest buffered seq.
     head: watch::Sender<u64>,
     audience: Audience,
-    /// Joins under way and seats: a room without interest goes.
+    /// Number of [`RoomGuard`]s. The room closes some time after it reaches zero.
     interest: AtomicUsize,
-    /// The newest seq that a verdict spoke of: a feed that stays behind it is stuck.
+    /// The highest seq seen in a verdict or at the leader. A feed that stays below it is stuck.
     expected: AtomicU64,
-    /// The deadline that viewers were told, ms (0: none).
+    /// The deadline last sent to viewers in shard milliseconds, or 0.
     deadline: AtomicU64,
-    /// Its clock runs, or is paused: viewers are told the time.
+    /// The auction is live or paused, so viewers get clock frames.
     live: AtomicBool,
     stop: CancellationToken,
     encoded: AtomicU64,
-    /// Viewers at other edges, as far as those say.
+    /// Viewers on other edges.
     elsewhere: AtomicU64,
-    /// People who came so far, here and elsewhere; 0: it isn't known yet.
+    /// Estimated unique viewers on all edges, or 0 if unknown.
     came: AtomicU64,
-    /// The same people, for other edges.
+    /// The sketch behind that estimate.
     people: Mutex<Sketch>,
-    /// Whether the reserve is met, as its leader said last; no event tells it.
+    /// The leader's latest answer. No event carries it.
     reserve_met: Mutex<Option<bool>>,
-    /// Who came since it was asked last, as numbers that stand for people.
+    /// Hashes of the viewers that arrived since the last Redis sync.
     newcomers: Mutex<Vec<u64>>,
-    /// What was felt here since the leader was told.
+    /// Reactions since the last report to the leader.
     feels: [AtomicU64; 4],
-    /// People who appear here and whose names aren't known yet.
+    /// Queue of users whose names need a lookup.
     unnamed: mpsc::Sender<Id>,
 }
 
@@ -159,40 +158,39 @@ impl Room {
         }
     }
 
-    /// The one place where frames for viewers are made: once each, whoever watches.
+    /// Encodes a frame that all viewers share, and counts it.
     fn encode(&self, say: &Say<'_>) -> Utf8Bytes {
         self.encoded.fetch_add(1, Ordering::Relaxed);
         metrics::encoded();
         encode(say)
     }
 
-    /// Somebody here feels something.
     pub(crate) fn felt(&self, kind: usize) {
         if let Some(count) = self.feels.get(kind) {
             count.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// What was felt since this was asked last; `None`: nothing.
+    /// Takes the unreported reactions, if any.
     fn take_felt(&self) -> Option<Felt> {
         let felt = std::array::from_fn(|kind| self.feels[kind].swap(0, Ordering::Relaxed));
         (felt != Felt::default()).then_some(felt)
     }
 
-    /// Sockets that watch.
+    /// Number of viewers on this edge.
     pub(crate) fn viewers(&self) -> usize {
         self.audience.len()
     }
 
-    /// How many watch at other edges, and came at all, by their word. Who counts them may have begun anew: then this
-    /// edge knows of more.
+    /// Sets the counts from other edges. The local estimate is a lower bound, because the shared one may have been
+    /// reset.
     pub(crate) fn elsewhere(&self, viewers: u64, came: u64) {
         let known = self.people.lock().people();
         self.elsewhere.store(viewers, Ordering::Relaxed);
         self.came.store(came.max(known), Ordering::Relaxed);
     }
 
-    /// What is said to the leader of those who watch here.
+    /// This edge's presence report for the leader.
     fn crowd(&self, felt: Felt) -> Crowd {
         Crowd {
             edge: self.state.ports.map.me(),
@@ -202,13 +200,13 @@ impl Room {
         }
     }
 
-    /// What the leader says of those elsewhere.
+    /// Merges the leader's response to a presence report.
     fn others(&self, others: &Others) {
         self.people.lock().merge(&others.came);
         self.elsewhere(others.viewers, 0);
     }
 
-    /// Somebody came, of whom nobody else here needs to know.
+    /// Counts a viewer, given as a hash, towards the unique viewers.
     pub(crate) fn came(&self, who: u64) {
         self.people.lock().add(who);
         let mut newcomers = self.newcomers.lock();
@@ -217,18 +215,18 @@ impl Room {
         }
     }
 
-    /// Who came since this was asked last.
+    /// Takes the viewers that arrived since the last call.
     pub(crate) fn newcomers(&self) -> Vec<u64> {
         std::mem::take(&mut *self.newcomers.lock())
     }
 
-    /// A verdict spoke of version `seq`: the feed should be there soon.
+    /// Notes that version `seq` exists, so the feed should reach it soon.
     pub(crate) fn expect(&self, seq: u64) {
         self.expected.fetch_max(seq, Ordering::Relaxed);
     }
 
-    /// The auction, if it may still be its seller's own affair. The view may be from before it opened (its seller sat here all
-    /// along): then its clock runs, or more has happened than that it was called off.
+    /// The cached view, if the auction may still be private. The view may predate the opening. The auction is known to
+    /// be public if it is live or has more events than a cancellation.
     pub(crate) fn private(&self) -> Option<AuctionView> {
         let viewed = self.viewed.lock();
         let view = &viewed.as_ref()?.view;
@@ -236,7 +234,7 @@ impl Room {
         (view.is_private() && quiet).then(|| view.clone())
     }
 
-    /// Takes a view if it is no older than the one that is known.
+    /// Caches a view unless a newer one is cached.
     pub(crate) fn viewed(&self, view: AuctionView) {
         let mut viewed = self.viewed.lock();
         let newer = viewed
@@ -251,14 +249,14 @@ impl Room {
         }
     }
 
-    /// Where a newcomer starts: after `from` if all since can be given, else from a snapshot not older than it.
+    /// Resumes after `from` if possible. Otherwise starts from a snapshot that is no older than `from`.
     pub(crate) async fn start(&self, from: Option<Position>) -> Result<Start, Problem> {
         let mut at_least = 0;
         if let Some(from) = from {
             if let Some(start) = self.resume(from).await {
                 return Ok(start);
             }
-            // Of another epoch, its offset says nothing.
+            // An offset from another epoch is meaningless.
             at_least = if self.board.lock().journal.epoch == from.epoch {
                 from.offset
             } else {
@@ -268,9 +266,9 @@ impl Room {
         self.snapshot(at_least).await
     }
 
-    /// Everything after `from`, or `None`.
+    /// Resumes with all events after `from`, or returns `None`.
     async fn resume(&self, from: Position) -> Option<Start> {
-        // What changed before the first event has no number, so that nobody can tell what is missing.
+        // Changes before the first event have no sequence number, so offset 0 cannot be resumed.
         if from.offset == 0 || self.board.lock().journal.epoch != from.epoch {
             return None;
         }
@@ -302,7 +300,7 @@ impl Room {
         })
     }
 
-    /// The `n` events after `seq`, from a replica; all of them or `None`.
+    /// Fetches exactly the `n` events after `seq` from a replica.
     async fn older(&self, seq: u64, n: u64) -> Option<Vec<Arc<auction::Event>>> {
         if n > RESUME_MAX {
             return None;
@@ -314,7 +312,7 @@ impl Room {
         whole.then_some(events)
     }
 
-    /// A snapshot at version `at_least` or later, and the place from which its viewer goes on.
+    /// A snapshot at version `at_least` or later, with the cursor that follows it.
     pub(crate) async fn snapshot(&self, at_least: u64) -> Result<Start, Problem> {
         let _one = self.reading.lock().await;
         let (last, base) = {
@@ -322,13 +320,14 @@ impl Room {
             (board.journal.last, board.journal.base())
         };
         let known = self.viewed.lock().as_ref().map(|v| (v.view.seq, v.at.elapsed()));
-        // (From before it was live it has no version: then it isn't shown once there are events.)
+        // A view from before the opening has seq 0 and is unusable once there are events.
         let good = known.is_some_and(|(seq, age)| {
             seq >= at_least
                 && (seq == last || (seq > 0 && seq >= base && age < FRESH && last - seq.min(last) < RESUME_MAX))
         });
         if !good {
-            // A version that this node hasn't heard of may be made up: no replica is waited for to have it, the leader knows.
+            // The client may have made up a version that this node has not seen. Ask the leader instead of waiting for
+            // a replica.
             let fresh = if at_least > last {
                 Freshness::Linear
             } else {
@@ -336,7 +335,7 @@ impl Room {
             };
             match self.state.routes.read(&self.id, fresh).await {
                 Ok(view) => self.viewed(view),
-                // An older view with all events since is as good, if the ring still has them.
+                // An older view will do if the buffer still has all events since.
                 Err(why) if known.is_none_or(|(seq, _)| seq < base.max(at_least)) => return Err(why.into()),
                 Err(_) => {}
             }
@@ -344,7 +343,7 @@ impl Room {
         self.show().ok_or_else(|| Problem::edge(EdgeCode::Unavailable))
     }
 
-    /// The snapshot of the known view, encoded once.
+    /// The snapshot of the cached view, encoded once.
     fn show(&self) -> Option<Start> {
         let mut viewed = self.viewed.lock();
         let viewed = viewed.as_mut()?;
@@ -371,12 +370,12 @@ impl Room {
     }
 }
 
-/// A frame as text. Serializing these types can't fail; if it did, the viewer would see an empty object.
+/// Serializes a frame, which cannot fail for these types.
 pub(crate) fn encode(say: &Say<'_>) -> Utf8Bytes {
     serde_json::to_string(say).unwrap_or_else(|_| "{}".into()).into()
 }
 
-/// Holds a room open.
+/// Keeps a room open.
 pub(crate) struct Interest(Arc<Room>);
 
 impl Interest {
@@ -384,7 +383,7 @@ impl Interest {
         &self.0
     }
 
-    /// Sits a viewer down: from now on `wake` is notified of all that happens. `who`: a number that stands for the person.
+    /// Subscribes a viewer, whose `wake` is notified of every update. `who` is the viewer's hash.
     pub(crate) fn seat(self, wake: Arc<Notify>, cursor: Cursor, who: u64) -> Seat {
         self.0.came(who);
         Seat {
@@ -401,7 +400,7 @@ impl Drop for Interest {
     }
 }
 
-/// A viewer's place in a room.
+/// A viewer's subscription to a room.
 pub(crate) struct Seat {
     interest: Interest,
     number: u64,
@@ -413,19 +412,19 @@ impl Seat {
         &self.interest.0
     }
 
-    /// What the viewer hasn't seen, a bounded part of it.
+    /// Appends a bounded batch of unseen frames.
     pub(crate) fn read(&mut self, lag_max: u64, out: &mut Vec<Utf8Bytes>) -> Turn {
         self.interest.0.board.lock().read(&mut self.cursor, lag_max, out)
     }
 
-    /// The same without events, while a snapshot is on its way.
+    /// Like `read` but without events, for use while a snapshot is pending.
     pub(crate) fn read_side(&mut self, out: &mut Vec<Utf8Bytes>) -> Turn {
         let mut turn = Turn::default();
         self.interest.0.board.lock().read_side(&mut self.cursor, &mut turn, out);
         turn
     }
 
-    /// Goes on from a snapshot.
+    /// Continues after a catch-up snapshot.
     pub(crate) fn moved(&mut self, start: &Start) {
         self.cursor = self.interest.0.board.lock().moved(&self.cursor, start.cursor.seq);
     }
@@ -437,16 +436,16 @@ impl Drop for Seat {
     }
 }
 
-/// What a room is doing.
+/// Statistics of one room.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoomStats {
     /// The auction.
     pub auction: AuctionId,
     /// Viewers at this edge.
     pub viewers: usize,
-    /// The newest event.
+    /// The latest event's sequence number.
     pub seq: u64,
-    /// Frames encoded since it opened, each shared by all viewers.
+    /// Frames encoded since the room opened. Each is shared by all viewers.
     pub encoded: u64,
 }
 
@@ -457,7 +456,7 @@ pub(crate) struct Rooms {
 }
 
 impl Rooms {
-    /// Enters a room, opening it if need be.
+    /// Returns a guard for the auction's room, opening the room if necessary.
     pub(crate) async fn enter(&self, state: &Arc<State>, id: &AuctionId) -> Result<Interest, Problem> {
         let interest = self
             .interest(state, id)
@@ -480,7 +479,7 @@ impl Rooms {
         self.rooms.lock().get(id).cloned()
     }
 
-    /// Rooms with viewers, or that had some when it was last said.
+    /// Rooms that have viewers here or, at the last count, on other edges.
     pub(crate) fn watched(&self) -> Vec<Arc<Room>> {
         let rooms = self.rooms.lock();
         let watched = rooms
@@ -518,7 +517,7 @@ impl Rooms {
         Some(Interest(room))
     }
 
-    /// Closes a room that nobody wants. Under the map's lock, so that none can enter meanwhile.
+    /// Closes a room if it has no guards. Holds the map's lock, so that no viewer can enter meanwhile.
     fn close_idle(&self, room: &Arc<Room>) -> bool {
         let mut rooms = self.rooms.lock();
         let idle = room.interest.load(Ordering::Relaxed) == 0;
@@ -528,7 +527,7 @@ impl Rooms {
         idle
     }
 
-    /// Closes a room whatever its viewers want: there is no such auction.
+    /// Closes a room regardless of its viewers, because the auction does not exist.
     fn close(&self, room: &Arc<Room>, why: GiveUp) {
         let mut rooms = self.rooms.lock();
         self.forget(&mut rooms, room, why);
@@ -543,7 +542,7 @@ impl Rooms {
         room.stop.cancel();
     }
 
-    /// Closes all rooms (the edge goes).
+    /// Closes all rooms at shutdown.
     pub(crate) fn close_all(&self) {
         for (_, room) in self.rooms.lock().drain() {
             room.stop.cancel();

@@ -1,6 +1,6 @@
-//! Names of people with accounts who appear in a room: one frame with the newest of them, shared by all who watch.
+//! Publishes the display names of the registered users that appear in a room, as one frame shared by all viewers.
 //!
-//! Deliberately absent: guests, whose ids tell their names.
+//! Guests are skipped, because their ids contain their names.
 
 use super::Room;
 use crate::{accounts::name_cache::is_member, dto::Say};
@@ -12,22 +12,21 @@ use std::{
 };
 use tokio::sync::mpsc;
 
-/// People that wait to be looked up. Whoever finds no place is named again with the next bid.
+/// Capacity of the lookup queue. A dropped user is queued again by the next bid.
 pub(super) const WAITING_MAX: usize = 64;
-/// Names that a room tells.
+/// Names in the frame.
 const TOLD_MAX: usize = 64;
-/// Before somebody whose shard didn't answer is looked up again.
 const AGAIN: Duration = Duration::from_secs(1);
 
 impl Room {
-    /// Somebody appears.
+    /// Queues a lookup if the id belongs to a registered user.
     pub(super) fn appears(&self, id: Option<&Id>) {
         if let Some(id) = id.filter(|id| is_member(id)) {
             let _ = self.unnamed.try_send(id.clone());
         }
     }
 
-    /// Whoever an event names.
+    /// Queues lookups for an event's actor and leading bidder.
     pub(super) fn appear_in(&self, event: &Event) {
         self.appears(event.actor.as_ref());
         self.appears(
@@ -39,7 +38,7 @@ impl Room {
     }
 }
 
-/// Looks up who appears, and tells the room what is new.
+/// Resolves queued names and publishes changes.
 pub(super) async fn tell(room: Arc<Room>, mut unnamed: mpsc::Receiver<Id>) {
     let mut told: VecDeque<(Id, Option<String>)> = VecDeque::new();
     while let Some(id) = unnamed.recv().await {

@@ -1,61 +1,58 @@
-//! Who watches an auction: what each edge says of it to the auction's leader, and hears of the others.
+//! Viewer counts that edges exchange through the auction's leader. With Redis available, they use that instead.
 //!
-//! How many watch is a sum of what edges said last. How many people came is none, since they go from one edge to another: it is read off a
-//! `Sketch` of them (a HyperLogLog). Two sketches are one as soon as they are laid over each other, in whatever order and however often. So each
-//! side gives the other all that it has, and a new leader soon has it all again.
-//!
-//! Deliberately absent: names, and the way by Redis (`commons`), by which edges count as long as there is one that answers.
+//! The current viewer count is the sum of the edges' latest reports. Unique viewers cannot be summed, because viewers
+//! move between edges, so they are estimated with a HyperLogLog. Merging is commutative and idempotent, so both sides
+//! send their whole sketch, and a new leader recovers the estimate within one round.
 
 use crate::{ports::Felt, redis_state::WATCHING_MS};
 use placement::NodeId;
 use std::collections::HashMap;
 
-/// Bytes of a sketch: estimates are wrong by some 3 %, and exact of a few people.
+/// Number of registers. The standard error is about 3%, and small counts are nearly exact.
 const SKETCH: usize = 1_024;
 
-/// What an edge says of those who watch an auction there.
+/// An edge's report of its viewers of one auction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Crowd {
-    /// Which edge.
+    /// The reporting edge.
     pub edge: NodeId,
-    /// What they felt since it said so last.
+    /// Reactions since the previous report.
     pub felt: Felt,
-    /// How many they are.
+    /// Current viewers on that edge.
     pub viewers: u64,
-    /// Who came so far, at all edges, as far as it knows.
+    /// Unique viewers on all edges, as far as that edge knows.
     pub came: Sketch,
 }
 
-/// What it hears of the others.
+/// The leader's response to a report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Others {
-    /// How many watch at other edges.
+    /// Current viewers on the other edges.
     pub viewers: u64,
-    /// Who came so far, at all.
+    /// Unique viewers on all edges.
     pub came: Sketch,
 }
 
-/// People, as far as one needs to know them to count them. Empty, or `SKETCH` long.
+/// A HyperLogLog sketch of viewers. Either empty or `REGISTERS` bytes long.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sketch(Vec<u8>);
 
 impl Sketch {
-    /// As it is told.
+    /// The wire encoding.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// Adds somebody, by `number_of`.
+    /// Adds a hash from [`viewer_hash`].
     pub(crate) fn add(&mut self, who: u64) {
         self.0.resize(SKETCH, 0);
-        // Ten bits say which byte is theirs. It keeps the longest row of zeros that was seen in the others: a rare one tells of many people.
+        // The top ten bits select the register, which keeps the longest run of leading zeros in the other bits.
         let zeros = ((who << 10) | (1 << 9)).leading_zeros() as u8;
         let byte = &mut self.0[(who >> 54) as usize];
         *byte = (zeros + 1).max(*byte);
     }
 
-    /// Adds all whom another one has.
     pub(crate) fn merge(&mut self, other: &Sketch) {
         if !other.0.is_empty() {
             self.0.resize(SKETCH, 0);
@@ -64,7 +61,7 @@ impl Sketch {
         both.for_each(|(byte, other)| *byte = (*byte).max(*other));
     }
 
-    /// How many they are, more or less.
+    /// Estimates the number of distinct viewers.
     pub(crate) fn people(&self) -> u64 {
         if self.0.is_empty() {
             return 0;
@@ -72,7 +69,7 @@ impl Sketch {
         let size = SKETCH as f64;
         let sum: f64 = self.0.iter().map(|byte| (-f64::from(*byte)).exp2()).sum();
         let many = 0.7213 / (1.0 + 1.079 / size) * size * size / sum;
-        // Few people are better known by how many bytes are nobody's.
+        // Use linear counting for small cardinalities.
         let free = self.0.iter().filter(|byte| **byte == 0).count() as f64;
         let few = many <= 2.5 * size && free > 0.0;
         let people = if few { size * (size / free).ln() } else { many };
@@ -90,23 +87,23 @@ impl From<&[u8]> for Sketch {
     }
 }
 
-/// A number that stands for somebody, at any edge.
+/// A hash of a viewer's id or address that is the same on every edge.
 pub(crate) fn number_of(name: &str) -> u64 {
     let digest = ring::digest::digest(&ring::digest::SHA256, name.as_bytes());
     let first = digest.as_ref().first_chunk();
     first.map_or(0, |first| u64::from_le_bytes(*first))
 }
 
-/// What edges have said of one auction.
+/// The leader's aggregate of the reports for one auction.
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
-    /// How many watch at each, and when it said so.
+    /// Each edge's viewer count and the time of its report.
     edges: HashMap<NodeId, (u64, u64)>,
     came: Sketch,
 }
 
 impl Tally {
-    /// Takes an edge's word at `now_ms`, and tells it of the others.
+    /// Records a report and returns the other edges' counts.
     pub(crate) fn hear(&mut self, crowd: &Crowd, now_ms: u64) -> Others {
         let lasts = |said_ms: u64| now_ms.saturating_sub(said_ms) < WATCHING_MS;
         self.edges
@@ -133,7 +130,7 @@ mod tests {
 
     #[test]
     fn people_are_counted_once_wherever_they_come() {
-        // here | there | people | wrong by at most
+        // local viewers | remote viewers | expected | tolerance
         for (here, there, many, wrong) in [
             (0..0, 0..0, 0, 0),
             (0..1, 0..0, 1, 0),
@@ -153,7 +150,7 @@ mod tests {
     #[test]
     fn an_edge_hears_of_the_others_until_they_are_silent() {
         let mut tally = Tally::default();
-        // at_ms | edge | viewers there | viewers elsewhere | people
+        // at_ms | edge | its viewers | viewers elsewhere | unique viewers
         for (at_ms, edge, viewers, others, came) in [
             (0, 1, 5, 0, 1),
             (10, 2, 3, 5, 2),

@@ -1,25 +1,24 @@
-//! The gate: how much of a shard's work this edge lets out at a time, and who goes next.
+//! Credit-based admission control for bids, with fair queueing per auction.
 //!
-//! A crowd that outruns its shard must not queue in front of it: what waits there is already stamped late, and a queue in
-//! the wire between edge and leader delays everyone's stamp, the neighbours' too. So bids queue *here*, where each auction
-//! has a lane of its own, and only as many leave as the leader grants (`credit`); it grants what the shard drains in
-//! `lane_ms`, divided among the edges.
+//! Bids are timestamped at the leader, so a backlog on the way there would delay the timestamps of every auction in the
+//! shard. Excess bids therefore queue on the edge, in one queue per auction, and only `credit` of them are in flight.
+//! The leader grants what the shard can process in `lane_ms`, divided among the edges.
 //!
 //! ```text
-//!   auction a (hot)   [||||||||||   <- room? no: `busy`, come back in .. ms
-//!   auction b         [|              turns      credit
-//!   auction c         [||            -------> [ flying .. ] --> leader --> verdict: a place is free, the next one goes
+//!   auction a (hot)   [||||||||||   <- full: `busy`, with a retry delay
+//!   auction b         [|           round robin
+//!   auction c         [||          -----------> [ in flight: credit ] --> leader --> verdict frees a permit
 //! ```
 //!
-//! **Room is shared as in the leader's lanes**: a lane may hold as much as is still free of what the gate holds, and at least
-//! one. With k hot auctions each gets 1/(k+1), and a quiet auction's bid always finds room and goes after one of each.
+//! **Queue space is shared dynamically**, as at the leader: a queue may hold as many bids as there is free space, and
+//! at least one. Each of k hot auctions gets 1/(k+1) of the space, and a quiet auction's bid waits for only one bid of
+//! each.
 //!
-//! **Who is turned away is told when to come back**, and the more are turned away the later: so that all who come back are
-//! about `RETURNS_PER_S` a second, however large the crowd is.
+//! **The retry delay grows with the rejection rate**, so that retries arrive at about `RETRIES_PER_S` however many
+//! bidders there are.
 //!
-//! Only bids pass here. A seller's pause must not wait behind the crowd that it is meant to stop.
-//!
-//! Deliberately absent: what the commands are, and retries: a bid that has passed keeps its place until it has an answer.
+//! Other commands bypass admission, so that a seller's pause never waits behind bids. A bid keeps its permit across
+//! retries.
 
 use crate::metrics;
 use auction::AuctionId;
@@ -32,28 +31,27 @@ use std::{
 };
 use tokio::sync::oneshot;
 
-/// A gate lets at least so many out, whatever is granted: a shard that is slow must not stand still.
+/// Minimum credit, so that a slow shard still makes progress.
 const CREDIT_MIN: usize = 8;
-/// Bids that were turned away come back at about this pace, those of all auctions of a shard together.
+/// Target rate of retries per shard.
 const RETURNS_PER_S: f64 = 2_000.0;
-/// The bounds of what they are told to wait, ms.
+/// Bounds of the retry delay.
 const RETRY_MS: (f64, f64) = (40.0, 2_000.0);
 
-/// Turned away at the gate; certainly not judged.
+/// The bid was shed and was definitely not applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Busy {
-    /// When to come back.
     pub(crate) retry_after_ms: u32,
 }
 
-/// The gates of all shards.
+/// Admission control for all shards.
 #[derive(Default)]
 pub(crate) struct Gates {
     gates: Mutex<HashMap<ShardId, Arc<Gate>>>,
 }
 
 impl Gates {
-    /// A place for a bid on `auction`: at once, or when its turn has come. `credit`: what the shard's leader grants now.
+    /// Waits for a permit to send a bid. `credit` is this edge's share of the leader's current grant.
     pub(crate) async fn enter(&self, shard: ShardId, auction: &AuctionId, credit: usize) -> Result<Place, Busy> {
         let gate = self.gates.lock().entry(shard).or_default().clone();
         let waits = {
@@ -70,7 +68,7 @@ impl Gates {
             }
             state.push(auction)
         };
-        // More may have been granted since the last bid left.
+        // The credit may have grown since the last dispatch.
         gate.let_out();
         let since = Instant::now();
         match waits.await {
@@ -78,13 +76,13 @@ impl Gates {
                 metrics::waited_at_the_gate(since.elapsed());
                 Ok(place)
             }
-            // A gate never forgets who waits; if it did, that bid was not judged.
+            // Senders are never dropped unused. If one were, its bid would not have been applied.
             Err(_) => Err(gate.state.lock().turn_away(Instant::now())),
         }
     }
 }
 
-/// One shard's.
+/// Admission control for one shard.
 #[derive(Default)]
 struct Gate {
     state: Mutex<State>,
@@ -97,17 +95,17 @@ struct State {
     waiting: usize,
     lanes: HashMap<AuctionId, VecDeque<oneshot::Sender<Place>>>,
     turns: VecDeque<AuctionId>,
-    /// Turned away lately: counts down by itself, to a third in a second.
+    /// Recent rejections, decaying exponentially with a time constant of one second.
     turned: f64,
     turned_at: Option<Instant>,
 }
 
 impl State {
-    /// As much may wait as may fly: nobody waits longer than about two round trips.
+    /// Queue space equals the credit, so a bid waits for about two round trips at most.
     fn has_room(&self, auction: &AuctionId) -> bool {
         let free = self.credit.saturating_sub(self.waiting).max(1);
         let depth = self.lanes.get(auction).map_or(0, VecDeque::len);
-        // The last of these bounds what a crowd of auctions can hold, each with its one.
+        // The second condition bounds the total when many auctions each use their guaranteed slot.
         depth < free && self.waiting < self.credit * 2
     }
 
@@ -122,7 +120,7 @@ impl State {
         waits
     }
 
-    /// The next one in fair turns, if one may go.
+    /// The next waiter in round-robin order, if there is credit.
     fn next(&mut self) -> Option<oneshot::Sender<Place>> {
         if self.flying >= self.credit {
             return None;
@@ -154,11 +152,11 @@ impl State {
 }
 
 impl Gate {
-    /// Lets out who may go. Never under the lock: a place that nobody takes any more comes back at once.
+    /// Hands out permits while there is credit. Sends outside the lock, because dropping a permit takes the lock.
     fn let_out(self: &Arc<Gate>) {
         loop {
             let Some(next) = self.state.lock().next() else { return };
-            // Who left meanwhile doesn't take it. Given back here, or each would let out the next one from inside its drop.
+            // The waiter is gone. Release the permit here, because its `Drop` would recurse once per cancelled waiter.
             if let Err(mut place) = next.send(Place(Some(self.clone()))) {
                 place.0 = None;
                 self.state.lock().flying -= 1;
@@ -167,7 +165,7 @@ impl Gate {
     }
 }
 
-/// A bid's place among those under way; free for the next one when dropped.
+/// The right to have one bid in flight. Released on drop.
 pub(crate) struct Place(Option<Arc<Gate>>);
 
 impl Drop for Place {
@@ -194,7 +192,7 @@ mod tests {
 
     type Entering<'a> = std::pin::Pin<Box<dyn Future<Output = Result<Place, Busy>> + 'a>>;
 
-    /// Comes to the gate; it may have to wait.
+    /// Polls an acquisition once, and returns its result, if any, and the future.
     fn come<'a>(
         gates: &'a Gates,
         auction: &'a AuctionId,
@@ -234,7 +232,7 @@ mod tests {
         let (none, mut newcomer) = come(&gates, &quiet, 10);
         assert!(none.is_none(), "the newcomer found room");
         flying.truncate(8);
-        // Places are kept: each one that is dropped lets the next one out.
+        // Keep the permits, because dropping one admits the next waiter.
         let second = newcomer.as_mut().now_or_never().unwrap();
         assert!(second.is_ok(), "second, after one of the hot auction's five");
         let out: Vec<_> = waiting.iter_mut().filter_map(|w| w.as_mut().now_or_never()).collect();

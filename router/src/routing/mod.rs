@@ -1,17 +1,17 @@
-//! From a command to the node that judges it, and back with a verdict.
+//! Routes commands and reads to a shard's leader or nearest replica, with retries.
 //!
-//! `Route` is the decision alone: told what a node answered, it says whom to ask next and when. `Routes` carries it out
-//! over the `Shards` port. In a steady cluster the first answer is the verdict; after a change of leader one redirect is
-//! enough. An answer that is no verdict (`Busy`, *not judged*, *unknown*, a lost connection) is asked again with the same
-//! id, so that it can never act twice and is never shown as a failure, until the deadline of the caller.
+//! [`RetryState`] is the pure policy: given a reply, it chooses the next node and the delay. [`ShardRouter`] runs it
+//! over the [`Shards`] port. A stable cluster needs one request, and a leader change one redirect. Any reply other than
+//! a verdict is retried with the same command id until the deadline, so a command is applied at most once and a
+//! transient failure stays invisible.
 //!
 //! ```text
-//!   Ask{leader} --Verdict--------------------> Done
-//!      | NotLeader{hint}: at once, then slower as hints disagree
-//!      | Unknown: whoever is said to lead now, else the next replica
-//!      | Busy, NotJudged, WrongEpoch: the same, later
-//!      | NoRoom: whoever leads by then, a few times; then GiveUp: DiskFull
-//!      '--(deadline)--> GiveUp: Timeout if it may have been judged, else Unavailable
+//!   Send{leader} --Verdict--> Done
+//!      | NotLeader{hint}: follow it at once, and slow down if hints disagree
+//!      | Unknown: the current leader if it changed, otherwise the next replica
+//!      | Busy, NotJudged, WrongEpoch: the same node, after a delay
+//!      | NoRoom: the current leader, a few times, then DiskFull
+//!      '--deadline--> Timeout if it may have been applied, otherwise Unavailable
 //! ```
 
 pub(crate) mod admission;
@@ -34,63 +34,62 @@ use tokio::{sync::watch, time};
 /// What to do next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// Ask this node after a pause.
+    /// Send to this node after a delay.
     Ask { node: NodeId, after_ms: u64 },
-    /// Judged.
+    /// The command has a verdict.
     Done(Box<Verdict>),
-    /// No time left, or nobody to ask.
+    /// Stop retrying.
     GiveUp(GiveUp),
 }
 
-/// Why there is no answer.
+/// Why a request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GiveUp {
-    /// It may have been judged: the same id asks for the verdict again.
+    /// The command may have been applied. A retry with the same id returns its verdict.
     Timeout,
-    /// Certainly not judged.
+    /// The command was definitely not applied.
     Unavailable,
-    /// Certainly not judged: the leader's disk has no room, and no other leader came.
+    /// The command was definitely not applied: the leader's disk is full and no other node took over.
     DiskFull,
-    /// (Reads only.) No such auction.
+    /// Reads only: the auction does not exist.
     NotFound,
-    /// (Reads only.) Its record was lost: every replica of its shard knows.
+    /// Reads only: the auction's record is lost on every replica.
     Lost,
 }
 
-/// Pause after an answer that promises nothing, ms: long enough not to storm a node that takes office.
+/// Default retry delay, long enough not to flood a node that is becoming leader.
 const PAUSE_MS: u64 = 20;
-/// The first pause of a command that wasn't judged, ms; twice as long each time, up to `PAUSE_MS`: an office is taken within
-/// a few ms of the election.
+/// First delay after `NotJudged`, doubled up to `RETRY_DELAY_MS`. A new leader is ready within a few milliseconds of
+/// its election.
 const FIRST_MS: u64 = 5;
-/// Pause once every replica was asked in vain, ms.
+/// Retry delay once every replica has been tried.
 const ROUND_MS: u64 = 50;
-/// How long a node may be silent while another is said to lead.
+/// How long to wait for a node while another one is the known leader.
 const QUIET: Duration = Duration::from_millis(250);
-/// Answers of a full disk after which we believe it: by then its leaderships have gone elsewhere, if they can.
+/// `NoRoom` replies before giving up. By then the node has transferred leadership if it can.
 const NO_ROOM_MAX: u32 = 4;
-/// Longest pause that a busy node can ask of us, ms.
+/// Cap on the delay that a busy node can request.
 const BUSY_MS_MAX: u64 = 250;
 
-/// One command's way.
+/// The retry policy's state for one request.
 #[derive(Debug)]
 pub(crate) struct Route {
     replicas: Vec<NodeId>,
     asked: NodeId,
-    /// Redirects in a row: two may be followed at once, more means that hints disagree.
+    /// Consecutive redirects. Two are followed immediately, and more mean that the hints disagree.
     hops: u32,
-    /// Answers in a row that were no help; counts rounds over the replicas.
+    /// Consecutive unhelpful replies, used to detect a full round over the replicas.
     vain: usize,
-    /// Answers that the leader's disk has no room.
+    /// `NoRoom` replies.
     no_room: u32,
-    /// Answers in a row that it wasn't judged.
+    /// Consecutive `NotJudged` replies.
     not_judged: u32,
-    /// Whether any answer left it open that it was judged.
+    /// Some attempt may have been applied.
     unknown: bool,
     deadline_ms: u64,
 }
 
 impl Route {
-    /// A way that begins at `first`.
     pub(crate) fn new(first: NodeId, replicas: Vec<NodeId>, deadline_ms: u64) -> Route {
         Route {
             replicas,
@@ -104,12 +103,12 @@ impl Route {
         }
     }
 
-    /// The map changed: other replicas.
+    /// Updates the replicas after a map change.
     pub(crate) fn replicas(&mut self, replicas: Vec<NodeId>) {
         self.replicas = replicas;
     }
 
-    /// What to do after `reply`, `elapsed_ms` into the way. `leader`: who leads, as this node knows by now.
+    /// Decides the next step after `reply`. `leader` is the leader as this node currently knows it.
     pub(crate) fn next(&mut self, reply: Reply, leader: Option<NodeId>, elapsed_ms: u64) -> Step {
         let elsewhere = leader.filter(|l| *l != self.asked);
         let not_judged = self.not_judged;
@@ -142,7 +141,7 @@ impl Route {
             }
             Reply::NoRoom { retry_after_ms } => {
                 self.no_room += 1;
-                // What may have been judged already is asked for until the deadline.
+                // A command that may have been applied is retried until the deadline.
                 if self.no_room >= NO_ROOM_MAX && !self.unknown {
                     return Step::GiveUp(GiveUp::DiskFull);
                 }
@@ -167,13 +166,13 @@ impl Route {
         Step::Ask { node, after_ms }
     }
 
-    /// A pause was cut short: another node leads now.
+    /// Switches to a new leader that was announced during a delay.
     fn turn_to(&mut self, leader: NodeId) {
         self.asked = leader;
         (self.hops, self.vain) = (0, 0);
     }
 
-    /// The next replica in order; slower once all were asked.
+    /// The next replica in order, with a longer delay once all have been tried.
     fn another(&mut self) -> (NodeId, u64) {
         self.hops = 0;
         self.vain += 1;
@@ -191,7 +190,7 @@ impl Route {
     }
 }
 
-/// Carries routes out, and remembers who led.
+/// Sends requests to shards and caches their leaders.
 pub(crate) struct Routes {
     shards: Arc<dyn Shards>,
     map: watch::Receiver<Arc<ClusterMap>>,
@@ -201,7 +200,8 @@ pub(crate) struct Routes {
     led: RwLock<BTreeMap<ShardId, Led>>,
 }
 
-/// Who last gave a verdict of a shard, and who was said to lead it then: once that word changes, it is newer.
+/// The node that last served a shard, and the leader that the port reported at that time. A different report is newer
+/// and takes precedence.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Led {
     node: NodeId,
@@ -233,7 +233,7 @@ impl Routes {
         self.map.borrow().shard_of(auction.as_str())
     }
 
-    /// Who leads a shard, as far as this edge knows; else who should.
+    /// The shard's best known leader, or else its preferred leader.
     pub(crate) fn leader(&self, shard: ShardId) -> Option<NodeId> {
         let rumour = self.shards.leader(shard);
         match self.led.read().get(&shard) {
@@ -242,7 +242,7 @@ impl Routes {
         }
     }
 
-    /// Remembers who answered for a shard. Written only when it changes: verdicts come by the thousand.
+    /// Caches the node that served a shard. Takes the write lock only on a change, because this runs for every verdict.
     fn answered(&self, shard: ShardId, node: NodeId) {
         let led = Led {
             node,
@@ -253,8 +253,7 @@ impl Routes {
         }
     }
 
-    /// The nodes that hold a replica, in the order in which to ask for what any of them can answer: this one, the
-    /// leader, the rest.
+    /// The shard's replicas in order of preference: this node, the leader, then the rest.
     pub(crate) fn near(&self, shard: ShardId) -> Vec<NodeId> {
         let leader = self.leader(shard);
         let mut nodes = replicas(&self.map.borrow(), shard);
@@ -262,7 +261,7 @@ impl Routes {
         nodes
     }
 
-    /// Asks until there is a verdict.
+    /// Submits a command and retries until it has a verdict.
     pub(crate) async fn submit(&self, command: Command) -> Result<Verdict, GiveUp> {
         let shard = self.shard_of(&command.auction);
         let verdict = self
@@ -279,7 +278,7 @@ impl Routes {
         }
     }
 
-    /// One auction. Of a draft that was deleted shards keep the id: there is none.
+    /// Reads an auction. The tombstone of a deleted draft counts as not found.
     pub(crate) async fn read(&self, auction: &AuctionId, fresh: Freshness) -> Result<AuctionView, GiveUp> {
         let view = self.find(auction, fresh).await?;
         if view.definition.is_deleted() {
@@ -289,7 +288,7 @@ impl Routes {
         }
     }
 
-    /// The same, also if it was deleted. Linear reads go to the leader; others to whoever has it, then to the leader.
+    /// Reads an auction or its tombstone. Linearizable reads go to the leader. Others try the replicas first.
     pub(crate) async fn find(&self, auction: &AuctionId, fresh: Freshness) -> Result<AuctionView, GiveUp> {
         let shard = self.shard_of(auction);
         if let Freshness::AtLeast(_) = fresh {
@@ -297,7 +296,7 @@ impl Routes {
             for node in self.near(shard) {
                 match time::timeout(self.ask, self.shards.read(node, shard, auction, fresh)).await {
                     Ok(Ok(view)) => return Ok(view),
-                    // Others have no more than the leader.
+                    // No other replica is ahead of the leader.
                     Ok(Err(PortError::NotLeader { .. } | PortError::NotFound)) if Some(node) == leader => break,
                     _ => {}
                 }
@@ -307,7 +306,7 @@ impl Routes {
             .await
     }
 
-    /// An auction's events after `after`, at most `limit`, from a replica that has those up to `upto`.
+    /// Reads up to `limit` events after `after`, from a replica that has reached `upto`.
     pub(crate) async fn events(
         &self,
         auction: &AuctionId,
@@ -330,7 +329,7 @@ impl Routes {
         self.nearest(shard, ask).await
     }
 
-    /// Asks any replica that can answer: this node's first, then the leader, then the rest, once each.
+    /// Tries each replica once, in order of preference.
     pub(crate) async fn nearest<T, F, Fut>(&self, shard: ShardId, ask: F) -> Result<T, GiveUp>
     where
         F: Fn(NodeId) -> Fut,
@@ -349,7 +348,7 @@ impl Routes {
         Err(if missing { GiveUp::NotFound } else { GiveUp::Unavailable })
     }
 
-    /// Asks the leader, whoever it is, until the deadline.
+    /// Sends a request to the shard's leader, retrying until the deadline.
     pub(crate) async fn at_leader<T, F, Fut>(&self, shard: ShardId, ask: F) -> Result<T, GiveUp>
     where
         F: Fn(NodeId) -> Fut,
@@ -368,7 +367,7 @@ impl Routes {
                         Err(PortError::Unreachable(_)) => Answer::Reply(Reply::Unknown),
                         Err(PortError::NotFound) => Answer::Final(Err(GiveUp::NotFound)),
                         Err(PortError::Refused(why)) if why == Reason::Lost.code() => Answer::Final(Err(GiveUp::Lost)),
-                        // It can't right now (no majority heard of, an index not reached): later it may.
+                        // A transient refusal, such as no quorum or an index not yet applied.
                         Err(PortError::Refused(why)) => {
                             tracing::debug!(node = node.0, why, "a leader refused a question");
                             Answer::Reply(Reply::NotJudged)
@@ -379,7 +378,7 @@ impl Routes {
             .await;
         match got {
             Ok(Got::Other(answer)) => answer,
-            // A question has no verdict, and an unknown outcome of a question is no outcome.
+            // These requests have no verdict, so an unknown outcome is reported as unavailable.
             Ok(Got::Verdict(_)) | Err(_) => Err(GiveUp::Unavailable),
         }
     }
@@ -436,8 +435,8 @@ impl Routes {
         }
     }
 
-    /// One question. Given up when it takes too long, or as soon as another leader is known: a node that froze answers
-    /// nothing, and the new leader has the clock by then.
+    /// Waits for one response. Gives up on timeout or when another leader is known, because a frozen node never
+    /// responds while the auction's clock runs on at the new leader.
     async fn once<T>(&self, shard: ShardId, node: NodeId, answer: impl Future<Output = Answer<T>>) -> Answer<T> {
         let before = self.shards.leader(shard);
         let began = Instant::now();
@@ -447,7 +446,7 @@ impl Routes {
                 Ok(answer) => return answer,
                 Err(_) => {
                     let now = self.shards.leader(shard);
-                    // At once if the word changed meanwhile; if it was another's name all along, this node had its time.
+                    // Give up at once on a leader change. If another leader was known all along, allow a grace period.
                     let other = now.is_some_and(|l| l != node);
                     let moved = other && (now != before || began.elapsed() >= QUIET);
                     if moved || began.elapsed() >= self.ask {
@@ -458,7 +457,7 @@ impl Routes {
         }
     }
 
-    /// Waits before the next question; cut short by word of another leader than the one that was known until now.
+    /// Sleeps before a retry. Returns early with the new leader if leadership changes.
     async fn pause(&self, shard: ShardId, pause: Duration) -> Option<NodeId> {
         let before = self.shards.leader(shard);
         let mut news = self.shards.clock_news();
@@ -474,7 +473,7 @@ impl Routes {
         time::timeout(pause, another).await.ok().flatten()
     }
 
-    /// Waits a moment for a map at least as new as `epoch`.
+    /// Waits briefly for a map with at least this epoch.
     async fn await_map(&self, epoch: u64) {
         let mut map = self.map.clone();
         let newer = map.wait_for(|m| m.epoch >= epoch);
@@ -538,7 +537,7 @@ mod tests {
         }
     }
 
-    /// A way that begins at node 1, told these replies (each with who is said to lead), and what it does each time.
+    /// Starts at node 1 and checks each row: reply | known leader | elapsed ms | expected step.
     fn check(rows: &[(Reply, Option<u64>, u64, Step)]) {
         let mut route = Route::new(NodeId(1), REPLICAS.map(NodeId).to_vec(), 5_000);
         for (i, (reply, leader, elapsed, expected)) in rows.iter().enumerate() {

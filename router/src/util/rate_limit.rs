@@ -1,17 +1,16 @@
-//! How fast one person, or one address, may go: token buckets in a bounded map.
+//! Token bucket rate limiters per user or address, in bounded maps. They take the time as an argument.
 //!
-//! Pure: time is an argument. A bucket that is full again is no different from one that was never used, so those are
-//! forgotten first; if all are in use, the longest idle go.
+//! A full bucket is equivalent to an absent one, so full buckets are evicted first, then the least recently used.
 //!
-//! Other edges have buckets for the same people. Where something carries word between them (`commons`), it asks who takes much (`taken`)
-//! and says what all edges together have given them (`owe`).
+//! With Redis, limits apply across edges: the sync task collects the usage of heavy users and applies the cluster-wide
+//! debt to the local buckets.
 
 use crate::options::Options;
 use auction::Id;
 use parking_lot::Mutex;
 use std::{collections::HashMap, hash::Hash, net::IpAddr};
 
-/// The rate limits of an edge. Each map under its own lock: they are taken for microseconds.
+/// An edge's rate limiters. Each has its own lock, which is held for microseconds.
 pub(crate) struct Limits {
     pub(crate) bids: Mutex<Buckets<Id>>,
     pub(crate) commands: Mutex<Buckets<Id>>,
@@ -23,7 +22,7 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
-    /// `shared`: other edges are told.
+    /// `shared` enables usage tracking for other edges.
     pub(crate) fn new(o: &Options, shared: bool) -> Limits {
         fn buckets<K: Hash + Eq + Clone>(o: &Options, shared: bool, per_minute: u32, burst: u32) -> Mutex<Buckets<K>> {
             let buckets = Buckets::new(u64::from(per_minute), u64::from(burst), o.limit_keys_max);
@@ -48,7 +47,7 @@ impl Limits {
     }
 }
 
-/// Buckets that hold `burst` and gain `per_minute`.
+/// One token bucket per key, with capacity `burst` and refill rate `per_minute`.
 #[derive(Debug)]
 pub(crate) struct Buckets<K> {
     per_minute: u64,
@@ -56,29 +55,30 @@ pub(crate) struct Buckets<K> {
     keys_max: usize,
     buckets: HashMap<K, Bucket>,
     shared: bool,
-    /// Those who took much since that was asked last.
+    /// Keys with heavy usage that is not yet reported.
     much: Vec<K>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Bucket {
-    /// In 1/60,000 of a token, so that a millisecond gains a whole number: `per_minute`. Below zero: other edges gave more than there was.
+    /// In 1/60,000 of a token, so that each millisecond adds exactly `per_minute`. Negative if the edges together
+    /// overspent.
     level: i64,
     at_ms: u64,
-    /// Tokens taken that other edges weren't told of.
+    /// Tokens taken but not yet reported to other edges.
     untold: u64,
-    /// It is among `much`.
+    /// The key is in the list of heavy users.
     named: bool,
 }
 
-/// What is left of a bucket after a token was taken.
+/// A bucket's state after a token was taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Left {
-    /// Whole tokens.
+    /// Whole tokens left.
     pub(crate) tokens: u64,
-    /// What it holds when it is full.
+    /// The capacity.
     pub(crate) burst: u64,
-    /// How long an empty one takes to fill, s.
+    /// Time to refill an empty bucket.
     pub(crate) fills_s: u64,
 }
 
@@ -97,7 +97,7 @@ impl<K: Hash + Eq + Clone> Buckets<K> {
         }
     }
 
-    /// Takes one token of `key`, or says how long until there is one, ms.
+    /// Takes a token, or returns the milliseconds until one is available.
     pub(crate) fn take(&mut self, key: &K, now_ms: u64) -> Result<Left, u64> {
         let full = (self.burst * ONE).cast_signed();
         if !self.buckets.contains_key(key) {
@@ -116,7 +116,7 @@ impl<K: Hash + Eq + Clone> Buckets<K> {
         if let Some(left) = bucket.level.checked_sub_unsigned(ONE).filter(|left| *left >= 0) {
             bucket.level = left;
             bucket.untold += 1;
-            // Who has more than this left is worth no word: a few edges can't make a crowd of them.
+            // Light usage is not worth reporting, because even summed over a few edges it is harmless.
             if self.shared && !bucket.named && bucket.level < full / 4 * 3 {
                 bucket.named = true;
                 self.much.push(key.clone());
@@ -131,8 +131,8 @@ impl<K: Hash + Eq + Clone> Buckets<K> {
         }
     }
 
-    /// Who took much since this was asked last, and how long it takes to fill what they took, µs. (What has filled again since is
-    /// nobody's affair.)
+    /// Takes the heavy users' unreported usage, in microseconds of refill time. Usage that has already refilled is
+    /// omitted.
     pub(crate) fn taken(&mut self) -> Vec<(K, u64)> {
         let (buckets, per_minute, full) = (&mut self.buckets, self.per_minute, (self.burst * ONE).cast_signed());
         let taken = self.much.drain(..).filter_map(|key| {
@@ -145,7 +145,7 @@ impl<K: Hash + Eq + Clone> Buckets<K> {
         taken.collect()
     }
 
-    /// What somebody took of all edges together takes so long to fill, µs.
+    /// Lowers a bucket to reflect the cluster-wide debt, in microseconds of refill time.
     pub(crate) fn owe(&mut self, key: &K, owed_us: u64) {
         let full = (self.burst * ONE).cast_signed();
         let left = full.saturating_sub_unsigned(owed_us.saturating_mul(self.per_minute) / 1_000);
@@ -167,7 +167,7 @@ impl<K: Hash + Eq + Clone> Buckets<K> {
         if self.buckets.len() < self.keys_max {
             return;
         }
-        // All in use: an eighth at once, so that a flood of new keys pays for the scan only now and then.
+        // Evict an eighth at once, to amortize the scan over a flood of new keys.
         let mut times: Vec<u64> = self.buckets.values().map(|b| b.at_ms).collect();
         let nth = times.len() / 8;
         let (_, cut, _) = times.select_nth_unstable(nth);
@@ -212,7 +212,8 @@ mod tests {
         assert_eq!(b.take(&"bob", 0), Ok(full), "another's bucket is another's");
     }
 
-    /// Somebody who takes as fast as they can at so many edges, with word between them ten times a second: tokens in the first minute.
+    /// Checks the tokens that a greedy client gets in one minute from several edges, which optionally sync ten times a
+    /// second.
     #[track_caller]
     fn check(edges: usize, told: bool, expected: std::ops::RangeInclusive<u64>) {
         let edge = || Buckets {
@@ -240,7 +241,7 @@ mod tests {
         check(1, false, 79..=80);
         check(1, true, 79..=80);
         check(4, false, 316..=320);
-        // Within the first tenth of a second each edge gives all that it has.
+        // Before the first sync, each edge grants its full burst.
         check(4, true, 79..=84);
     }
 

@@ -1,24 +1,25 @@
-//! Relays for whom no way leads straight to a node: STUN and TURN servers, told with each answer to an offer.
+//! Advertises STUN and TURN servers in WHIP and WHEP responses, for clients that cannot reach a node directly.
 //!
 //! ```text
 //!   Link: <turn:turn.example.com:3478?transport=tcp>; rel="ice-server"; username="EXPIRY:WHO"; credential="HMAC"; credential-type="password"
 //! ```
 //!
-//! The form is RFC 9725's (section 4.6). The passwords are good for a while and made of a secret that the TURN servers have too
-//! (coturn's `use-auth-secret`): nobody has to tell them who may come. Whether a relay is used is the browser's affair.
+//! The header format is from RFC 9725, section 4.6. TURN credentials are time-limited and derived from a secret shared
+//! with the TURN servers (coturn's `use-auth-secret`), so those need no user list. The browser decides whether to use a
+//! relay.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use ring::hmac;
 use std::fmt;
 
-/// The servers, and what their passwords are made of.
+/// STUN and TURN configuration.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct IceServers {
     /// `stun:`, `turn:` and `turns:` URLs.
     pub urls: Vec<String>,
-    /// What the TURN servers know as well.
+    /// The secret shared with the TURN servers.
     pub secret: String,
-    /// How long a password is good, s.
+    /// Lifetime of a TURN credential.
     pub ttl_s: u64,
 }
 
@@ -30,8 +31,8 @@ impl fmt::Debug for IceServers {
 }
 
 impl IceServers {
-    /// A `Link` header for each server, for somebody who asks at this unix time. The TURN servers tell by the user's part which
-    /// relays are one person's; ids of guests have names in them, so it is a digest.
+    /// Builds one `Link` header per server. TURN servers use the user name to group one user's relays. It is a digest,
+    /// because guest ids contain display names.
     pub(crate) fn links(&self, who: &str, now_s: u64) -> Vec<String> {
         let digest = ring::digest::digest(&ring::digest::SHA256, who.as_bytes());
         let username = format!(

@@ -1,13 +1,13 @@
-//! Which ICE session a `PATCH` is for (RFC 9725, 4.3.1). Requests overtake each other: a candidate from before a restart that
-//! comes after it must not bring the old credentials back.
+//! Matches a `PATCH` to its ICE session by ETag (RFC 9725, section 4.3.1). Requests can be reordered, and a late
+//! candidate from before an ICE restart must not restore the old credentials.
 //!
 //! ```text
 //!   offer, a=ice-ufrag:EsAw ──> 201, ETag: "EsAw"      candidates, If-Match: "EsAw" ──> 204; 412 after a restart
 //!   restart, If-Match: *, a=ice-ufrag:ysXw ──> 200, ETag: "ysXw"
 //! ```
 //!
-//! An ICE session goes by its peer's own user fragment, which each restart changes. That is no secret (every check has it in
-//! clear), and the media session knows it already: nothing is kept here, the session is asked.
+//! The ETag is the peer's ufrag, which changes with every restart and is not secret. The SFU already knows the current
+//! one, so the edge keeps no state and asks the SFU.
 
 use crate::http::problem::{EdgeCode, Problem};
 use auction::Reason;
@@ -16,13 +16,13 @@ use axum::http::{HeaderValue, StatusCode};
 const USER_FRAGMENT: &str = "a=ice-ufrag:";
 const PASSWORD: &str = "a=ice-pwd:";
 
-/// What a user fragment is made of (RFC 8839, 5.4): nothing that would end a header's quotes, or a line.
+/// Validates a ufrag (RFC 8839, section 5.4), which also makes it safe in a header or an SDP line.
 fn is_name(text: &str) -> bool {
     let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'+' || b == b'/';
     (4..=256).contains(&text.len()) && text.bytes().all(plain)
 }
 
-/// The ICE session that an offer or a fragment belongs to, if it says so.
+/// The ufrag of an offer or fragment, if it has one.
 fn named(sdp: &str) -> Option<&str> {
     let mut lines = sdp.lines().map(str::trim_end);
     lines
@@ -30,12 +30,12 @@ fn named(sdp: &str) -> Option<&str> {
         .filter(|name| is_name(name))
 }
 
-/// The entity tag of the ICE session that an offer or a fragment begins.
+/// The ETag of the ICE session that an offer or fragment starts.
 pub(crate) fn tag(sdp: &str) -> Option<HeaderValue> {
     HeaderValue::try_from(format!("\"{}\"", named(sdp)?)).ok()
 }
 
-/// The ICE session that `If-Match` asks for; `None`: whichever it is (`*`).
+/// The ufrag that `If-Match` requires, or `None` for `*`.
 pub(crate) fn asked(condition: Option<&HeaderValue>) -> Result<Option<String>, Problem> {
     let missing = || Problem {
         status: StatusCode::PRECONDITION_REQUIRED.as_u16(),
@@ -46,13 +46,13 @@ pub(crate) fn asked(condition: Option<&HeaderValue>) -> Result<Option<String>, P
         return Ok(None);
     }
     let name = condition.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
-    // What can't be a tag of ours is the tag of no session.
+    // A malformed ETag matches no session.
     name.filter(|name| is_name(name))
         .map(|name| Some(name.into()))
         .ok_or_else(over)
 }
 
-/// The answer to a tag that isn't the session's newest.
+/// The response to an outdated ETag.
 pub(crate) fn over() -> Problem {
     Problem {
         status: StatusCode::PRECONDITION_FAILED.as_u16(),
@@ -60,12 +60,12 @@ pub(crate) fn over() -> Problem {
     }
 }
 
-/// A fragment that is taken only while this ICE session goes on (`Streams::patch`).
+/// A no-op fragment that the SFU accepts only if this ufrag is current (see `Streams::patch`).
 pub(crate) fn question(name: &str) -> String {
     format!("{USER_FRAGMENT}{name}\r\n")
 }
 
-/// Candidates of this ICE session, without its password: so they can't restart ICE, whatever came in between.
+/// Strips the password from a fragment of this ICE session, so that it cannot act as a restart even if it is reordered.
 pub(crate) fn without_restart(fragment: String, name: &str) -> String {
     if named(&fragment) != Some(name) {
         return fragment;
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn an_offer_names_its_ice_session() {
-        // SDP | its tag
+        // SDP | expected ETag
         let table = [
             ("v=0\r\na=ice-ufrag:EsAw\r\na=ice-pwd:x\r\n", Some("\"EsAw\"")),
             (
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn a_condition_asks_for_one_session_or_for_any() {
-        // If-Match | the session that is asked for, or the status of the refusal
+        // If-Match | expected ufrag or error status
         let table = [
             (None, Err(428)),
             (Some("*"), Ok(None)),

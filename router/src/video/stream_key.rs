@@ -1,4 +1,4 @@
-//! A key for an encoder: what a seller pastes into OBS or the like instead of a token that opens all of the seller's rights.
+//! The endpoint that issues stream keys, which a seller enters in an encoder such as OBS instead of an access token.
 
 use super::whip_whep::guard;
 use crate::{
@@ -15,19 +15,19 @@ use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
 
-/// Where to publish, and with what.
+/// The URL and credential for publishing.
 #[derive(Serialize, ToSchema)]
 #[schema(as = StreamKey)]
 pub(crate) struct StreamKeyBody {
-    /// This node's WHIP address of the auction; any other node's does as well.
+    /// The auction's WHIP URL on this node. Any other node works too.
     url: String,
-    /// The bearer token: for publishing to this auction only.
+    /// A bearer token that can only publish to this auction.
     token: String,
-    /// Until when it opens a stream, unix ms. A stream that is up goes on.
+    /// Expiry in Unix milliseconds. A stream that has already started continues.
     expires_ms: u64,
 }
 
-/// A key to publish to this auction, and for nothing else.
+/// Create a stream key for an auction.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/stream-key", params(("id" = String, Path)),
     responses((status = 200, body = StreamKeyBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem)))]

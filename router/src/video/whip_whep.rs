@@ -1,7 +1,7 @@
-//! Video's door: WHIP (RFC 9725) and WHEP, handed to this node's SFU through the `Streams` port.
+//! WHIP (RFC 9725) and WHEP endpoints. They authorize each request and pass it to this node's SFU.
 //!
-//! The guard: only an auction's seller publishes to it, and nobody watches what isn't open. A draft can be published to
-//! (a seller tries the camera first) but watched only by its seller; what is closed takes neither.
+//! Only an auction's seller may publish. The seller may publish to and watch a draft, to test the camera, and others
+//! may watch only once it is public. A closed auction allows neither.
 
 use super::ice_session;
 use crate::{
@@ -26,7 +26,7 @@ use axum::{
 use placement::NodeId;
 use std::{net::IpAddr, sync::Arc};
 
-/// Whether this caller may watch (or publish).
+/// Checks that the caller may watch or publish.
 pub(crate) fn guard(view: &AuctionView, user: Option<&User>, wish: Door) -> Result<(), Problem> {
     let own = user.is_some_and(|u| u.id == view.definition.seller && u.rights.has(Rights::SELLER));
     let door = if own { Door::Publish } else { wish };
@@ -37,7 +37,7 @@ pub(crate) fn guard(view: &AuctionView, user: Option<&User>, wish: Door) -> Resu
     Ok(())
 }
 
-/// An offer, whichever way the pictures go: limited, read, guarded, handed to this node's SFU.
+/// Handles a WHIP or WHEP offer: rate limit, authorization, then the SFU.
 async fn offer(
     state: &State,
     auction: &AuctionId,
@@ -64,7 +64,7 @@ async fn offer(
     Ok(response)
 }
 
-/// A body of the right type, not too large, that is text.
+/// Reads a non-empty, size-limited text body of the given content type.
 async fn text(state: &State, request: Request, kind: &str) -> Result<String, Problem> {
     if !is_type(request.headers(), kind) {
         return Err(Problem::edge(EdgeCode::Unsupported).because(format!("send {kind}")));
@@ -83,7 +83,7 @@ fn answer(answer: MediaAnswer, links: Vec<String>) -> Response {
     let mut response = (StatusCode::CREATED, headers, answer.sdp).into_response();
     for link in links {
         if let Ok(mut link) = HeaderValue::try_from(link) {
-            // It has a password in it.
+            // It contains a TURN credential.
             link.set_sensitive(true);
             response.headers_mut().append(header::LINK, link);
         }
@@ -95,7 +95,7 @@ fn refused(error: PortError) -> Problem {
     match error {
         PortError::NotFound => Problem::reason(Reason::NotFound),
         PortError::Refused(why) => {
-            // The media plane says its code first.
+            // SFU errors have the form `code: detail`.
             let code = why.split_once(": ").map_or(why.as_str(), |(code, _)| code);
             match (reason_of(code), EdgeCode::of_media(code)) {
                 (Some(reason), _) => Problem::reason(reason),
@@ -113,7 +113,7 @@ fn refused(error: PortError) -> Problem {
     }
 }
 
-/// A seller's stream (WHIP).
+/// Publish the seller's stream (WHIP).
 #[utoipa::path(post, path = "/whip/{id}", params(("id" = String, Path)),
     request_body(content = String, content_type = "application/sdp"),
     responses((status = 201, body = String, content_type = "application/sdp"), (status = 401, body = Problem),
@@ -128,7 +128,7 @@ pub(crate) async fn publish(
     offer(&state, &auction, Some(&user), peer, (Door::Publish, request)).await
 }
 
-/// A viewer (WHEP).
+/// Watch a stream (WHEP).
 #[utoipa::path(post, path = "/whep/{id}", params(("id" = String, Path)),
     request_body(content = String, content_type = "application/sdp"),
     responses((status = 201, body = String, content_type = "application/sdp"), (status = 409, body = Problem),
@@ -143,7 +143,7 @@ pub(crate) async fn watch(
     offer(&state, &auction, user.as_ref(), peer, (Door::Watch, request)).await
 }
 
-/// A session's id is its capability; one that can't be is unknown.
+/// Validates a session id, which is also the credential for its session. A malformed id is a 404.
 fn session(text: &str) -> Result<&str, Problem> {
     let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'_' || b == b'-';
     let fits = (1..=128).contains(&text.len()) && text.bytes().all(plain);
@@ -154,7 +154,7 @@ fn session(text: &str) -> Result<&str, Problem> {
     }
 }
 
-/// Trickled candidates or an ICE restart, for the ICE session that `If-Match` names.
+/// Trickle ICE candidates or restart ICE, for the ICE session that `If-Match` names.
 #[utoipa::path(patch, path = "/media/{session}", params(("session" = String, Path), ("If-Match" = String, Header)),
     request_body(content = String, content_type = "application/trickle-ice-sdpfrag"),
     responses((status = 200, body = String), (status = 204), (status = 404, body = Problem), (status = 412, body = Problem),
@@ -184,18 +184,18 @@ pub(crate) async fn patch(
     Ok(response)
 }
 
-/// What a viewer would have at most of a picture that comes in several sizes; one of the two, or neither: the best that gets through.
+/// An upper bound on the simulcast layer. Without either field, the viewer gets the best layer that the connection can
+/// carry.
 #[derive(serde::Deserialize, utoipa::ToSchema)]
 pub(crate) struct LayerChoice {
-    /// Rows that the viewer shows, in its screen's own pixels: the smallest picture that has as many.
+    /// The display height in device pixels. Selects the smallest layer that is at least this high.
     #[schema(maximum = 65_535)]
     rows: Option<u16>,
-    /// A size by its seller's name for it (RID). Not together with `rows`.
+    /// A layer's RID. Mutually exclusive with `rows`.
     name: Option<String>,
 }
 
-/// A viewer's choice among the sizes of a picture. It goes to the session's own node, as the session does; a page's socket may be at
-/// another.
+/// Select a simulcast layer. Send this to the media session's node, which may differ from the WebSocket's.
 #[utoipa::path(put, path = "/media/{session}/layer", params(("session" = String, Path)), request_body = LayerChoice,
     responses((status = 204), (status = 400, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn choose(
@@ -214,7 +214,7 @@ pub(crate) async fn choose(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// The end of a session.
+/// End a media session.
 #[utoipa::path(delete, path = "/media/{session}", params(("session" = String, Path)),
     responses((status = 200), (status = 404, body = Problem)))]
 pub(crate) async fn end(
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn a_full_node_says_so_and_a_page_asks_another() {
-        // what the media plane says | status, code
+        // SFU error | status | code
         let table = [
             ("busy: this node is full: viewers", 503, "busy"),
             ("unavailable: media is unavailable: it stops", 503, "unavailable"),

@@ -1,7 +1,7 @@
-//! What a client may say, and what is done about it.
+//! Parses and handles client frames.
 //!
-//! Frames are read field by field from plain JSON, not into a type, so that a bid with an impossible amount is still
-//! answered under its own id. A frame that isn't understood is a strike; a few are forgiven.
+//! Frames are read field by field from untyped JSON, so that a bid with an invalid amount still gets a response under
+//! its own id. A malformed frame counts as a strike, and too many strikes close the connection.
 
 use super::{
     Close, Flow, Seated, Session,
@@ -24,7 +24,6 @@ use serde_json::{Map, Value};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-/// A client's frame.
 type Fields = Map<String, Value>;
 
 impl Session {
@@ -60,7 +59,7 @@ impl Session {
         }
     }
 
-    /// Says that a frame was not understood; too many of those end the socket.
+    /// Reports a malformed frame, and closes the connection after too many.
     pub(super) fn strike(&mut self, detail: &str) -> Flow {
         let problem = Problem::edge(EdgeCode::BadRequest).because(detail);
         self.say(&Say::Problem {
@@ -126,7 +125,7 @@ impl Session {
         };
         self.seats.retain(|s| s.auction != a);
         let joins_max = self.state.options.joins_max;
-        // Those under way count too, also for auctions left meanwhile: each holds a task.
+        // Pending joins count too, even for auctions that the client has left, because each holds a task.
         let on_its_way = OnItsWay::begin(&self.inbox.joins, joins_max).filter(|_| self.seats.len() < joins_max);
         let Some(on_its_way) = on_its_way else {
             self.refuse(
@@ -171,13 +170,13 @@ impl Session {
         Flow::On
     }
 
-    /// A number that stands for whoever this is, at any edge: by name, or by address who has none.
+    /// The viewer's hash: of the user id, or of the address for an anonymous viewer.
     fn who(&self) -> u64 {
         let name = self.user.as_ref().map(|user| user.id.as_str().to_owned());
         presence::number_of(&name.unwrap_or_else(|| self.peer.to_string()))
     }
 
-    /// A bid with something unusual about it, perhaps a mistake: answered under its own id all the same.
+    /// The slow path for maximum bids and invalid ones, which still get a response under their own id.
     fn any_bid(&mut self, fields: &Fields) -> Flow {
         let (Some(a), Some(id)) = (id(fields, "a"), id(fields, "id")) else {
             return self.strike("bid needs an auction id a, an id and an amount");
@@ -233,7 +232,7 @@ impl Session {
         Flow::On
     }
 
-    /// Who speaks. A token's end closes the socket, but a frame may be read before that is looked at.
+    /// The authenticated user. Checks expiry, because a frame can arrive before the timer closes the connection.
     fn signed(&self) -> Result<&User, Problem> {
         let user = self
             .user
@@ -253,7 +252,7 @@ impl Session {
         Ok((user.actor(), on_its_way))
     }
 
-    /// Counted where the socket watches, and nowhere else. Who is nobody may feel something, too.
+    /// Counts a reaction if the connection has joined the auction. Needs no authentication.
     fn react(&mut self, fields: &Fields) -> Flow {
         let kind = fields.get("kind").and_then(Value::as_str);
         let kind = FEELINGS.iter().position(|known| Some(*known) == kind);
@@ -312,9 +311,9 @@ impl Session {
     }
 }
 
-/// Carries a session's bids to their verdicts, all at once. One task for all of them, for a task is no small thing to make.
-/// Its own, not the session's: a client that doesn't read must not hold its bids' places at the gate. Ends with
-/// the session, once the last verdict is in.
+/// Spawns the task that runs all of a session's bids concurrently, which is cheaper than a task per bid. It is separate
+/// from the session, so that a client that stops reading cannot hold admission permits. It ends after the session's
+/// last verdict.
 fn bidder(state: Arc<State>, inbox: Arc<Inbox>) -> mpsc::Sender<(Id, Command, OnItsWay)> {
     let (bids, mut coming) = mpsc::channel::<(Id, Command, OnItsWay)>(state.options.socket_bids_max.max(1));
     tokio::spawn(async move {
@@ -333,7 +332,7 @@ fn bidder(state: Arc<State>, inbox: Arc<Inbox>) -> mpsc::Sender<(Id, Command, On
     bids
 }
 
-/// One bid, to the frame that tells what became of it.
+/// Submits one bid and returns its verdict frame.
 async fn judged(state: &Arc<State>, id: Id, command: Command, on_its_way: OnItsWay) -> Utf8Bytes {
     let a = command.auction.clone();
     let outcome = state.bid(command, None).await;
@@ -342,7 +341,7 @@ async fn judged(state: &Arc<State>, id: Id, command: Command, on_its_way: OnItsW
     frame
 }
 
-/// Says a session's lines one after the other, so that they keep their order. Ends with the session.
+/// Spawns the task that posts a session's chat messages one at a time, to keep their order. It ends with the session.
 fn speaker(state: Arc<State>, inbox: Arc<Inbox>) -> mpsc::Sender<(AuctionId, ChatLine)> {
     let (lines, mut waiting) = mpsc::channel::<(AuctionId, ChatLine)>(state.options.socket_chats_max.max(1));
     tokio::spawn(async move {
@@ -360,7 +359,7 @@ fn speaker(state: Arc<State>, inbox: Arc<Inbox>) -> mpsc::Sender<(AuctionId, Cha
     lines
 }
 
-/// Enters a room and finds the place to start; a draft is its seller's own business.
+/// Authorizes the viewer, subscribes to the room and returns the initial frames.
 async fn enter(
     state: &Arc<State>,
     a: &AuctionId,
@@ -371,7 +370,7 @@ async fn enter(
     let interest: Interest = state.rooms.enter(state, a).await?;
     let may = |view: &AuctionView| may_see(view, user.as_ref().map(|(id, rights)| (id, *rights)));
     if interest.room().private().is_some_and(|view| may(&view).is_err()) {
-        // The room may only be behind.
+        // The room's view may be stale, so confirm at the leader.
         interest.room().viewed(state.let_in(a, Freshness::Linear, may).await?);
     }
     let start = interest.room().start(from).await?;
@@ -394,7 +393,7 @@ fn verdict(a: &AuctionId, id: &Id, outcome: Result<VerdictBody, Problem>) -> Utf
     })
 }
 
-/// A bid as every client writes it: read without a copy, since a storm is made of these. `None`: to be looked at closely.
+/// The zero-copy fast path for ordinary bids, which dominate under load. `None` selects the slow path.
 fn plain_bid(text: &str) -> Option<(AuctionId, Id, Money, Option<Stamp>)> {
     #[derive(serde::Deserialize)]
     struct Frame<'a> {
@@ -403,7 +402,7 @@ fn plain_bid(text: &str) -> Option<(AuctionId, Id, Money, Option<Stamp>)> {
         id: &'a str,
         amount: Money,
         sent: Option<u64>,
-        /// Whatever it says, it isn't a plain one.
+        /// Any value selects the slow path.
         max: Option<serde::de::IgnoredAny>,
     }
     let frame: Frame<'_> = serde_json::from_str(text).ok()?;
@@ -416,7 +415,7 @@ fn id(fields: &Fields, key: &str) -> Option<Id> {
     fields.get(key).and_then(Value::as_str).and_then(Id::parse)
 }
 
-/// A whole number if there is one, `Err` if there is something else.
+/// An optional unsigned integer field. `Err` if it has another type.
 fn whole(fields: &Fields, key: &str) -> Result<Option<u64>, ()> {
     match fields.get(key) {
         None | Some(Value::Null) => Ok(None),

@@ -1,12 +1,12 @@
-//! What a viewer's page asks and tells of its picture's delay.
+//! The frames with which a viewer's page measures and reports video latency.
 //!
 //! ```text
-//!   page: capture {media} --> edge: which RTP time is captured right now, and how long the way to this node takes
-//!   page: seen {legs}     --> histograms, one a leg
+//!   page: capture {media} --> edge: the RTP timestamp being captured now, and the delay to this node
+//!   page: seen {legs}     --> one histogram per stage
 //! ```
 //!
-//! The page places each picture on the edge's clock, which it knows from its pings, by the RTP time that the browser tells
-//! of it. What it then says is a stranger's word: it goes into a histogram within bounds, and nowhere else.
+//! The page maps each frame's RTP timestamp to the edge's clock, which it tracks with pings. Its reports are untrusted:
+//! they are bounded and only feed histograms.
 
 use super::{Flow, Session};
 use crate::{
@@ -16,16 +16,16 @@ use crate::{
 use serde_json::{Map, Value};
 use std::time::Duration;
 
-/// Messages that not every edge understands, as `hello` tells them: a page doesn't ask an edge that wouldn't understand.
+/// Optional client frames, advertised in `hello` so that a page never sends them to an older edge.
 pub(super) const HEARS: &[&str] = &["capture", "seen", "react"];
-/// Parts of a picture's way that a page measures, the way as a whole, and how old the picture was when the hammer fell.
+/// The measured stages, their sum (`whole`), and the age of the frame on screen at the close (`hammer`).
 const LEGS: [&str; 8] = [
     "uplink", "hops", "receive", "buffer", "decode", "display", "whole", "hammer",
 ];
-/// What a clock's error may do to a leg, and what nobody would watch, ms.
+/// Plausible range in milliseconds. Clock error can make a stage slightly negative.
 const LEG_MIN: f64 = -1_000.0;
 const LEG_MAX: f64 = 60_000.0;
-/// Samples of one socket at once; then one a second.
+/// Burst of samples per connection. After it, one per second is accepted.
 const SAMPLES: u64 = 10;
 
 impl Session {
@@ -61,7 +61,7 @@ impl Session {
     }
 }
 
-/// A leg that can be: a little less than nothing is nothing.
+/// Parses a plausible sample, clamping negative values to zero.
 fn sound(ms: &Value) -> Option<Duration> {
     let ms = ms.as_f64().filter(|ms| (LEG_MIN..=LEG_MAX).contains(ms))?;
     Duration::try_from_secs_f64(ms.max(0.0) / 1_000.0).ok()

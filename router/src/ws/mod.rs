@@ -1,18 +1,18 @@
-//! One viewer's WebSocket: many auctions, four lanes, bounded in every direction.
+//! A viewer's WebSocket session, which multiplexes many auctions with bounded memory.
 //!
-//! A session is one task. It hears frames, has the slow work (joins, bids, chat) done by short tasks that put their
-//! answers into its inbox, and after each wake-up writes what is due: first the inbox (verdicts: never dropped), then what
-//! each seat hasn't read of its room's board (state, chat, counts). While a write waits for a slow viewer nothing
-//! is queued for it but verdicts; the boards go on, and it falls to the newest state and a snapshot.
+//! A session is one task. It delegates slow work (joins, bids, chat) to helper tasks, which put their results in its
+//! reply queue. After each wake-up it writes the reply queue first, because verdicts are never dropped, and then each
+//! subscription's unread frames. While a write to a slow viewer blocks, only verdicts queue up. The viewer later skips
+//! to the latest state and a snapshot.
 //!
 //! ```text
-//!   client --frame--> hear --spawn--> route (bid) ----verdict--.
-//!                       |                                      v
-//!                       '--spawn--> room (join) --start--> [ inbox ] --.
-//!                                     board --(wake)--> seats ----------+--> client
+//!   client --frame--> inbound --spawn--> routing (bid) --verdict--.
+//!                       |                                         v
+//!                       '--spawn--> room (join) --start--> [ reply queue ] --.
+//!                                   room state --wake--> subscriptions ------+--> client
 //! ```
 //!
-//! Tokens come in frames, never in cookies, so a foreign page can't ride on anyone's sign-in.
+//! Tokens are sent in frames, never in cookies, which rules out cross-site WebSocket hijacking.
 
 mod inbound;
 mod latency;
@@ -42,19 +42,19 @@ use std::{
 };
 use tokio::{sync::mpsc, time};
 
-/// Why the edge closes a socket; the number tells the client whether and when to come back.
+/// WebSocket close codes. Each tells the client whether and when to reconnect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u16)]
 pub(crate) enum Close {
-    /// Don't come back unchanged.
+    /// Do not reconnect without fixing the client.
     Malformed = 4400,
-    /// Sign in again.
+    /// Authenticate again.
     Token = 4401,
-    /// Come back, jitter 0-2 s.
+    /// Reconnect with 0 to 2 s of jitter.
     Slow = 4408,
-    /// Too many; later.
+    /// Rate limited. Reconnect later.
     TooMany = 4429,
-    /// Come back at once, elsewhere.
+    /// Reconnect immediately to another node.
     Draining = 4503,
 }
 
@@ -70,26 +70,26 @@ impl Close {
     }
 }
 
-/// Messages that are heard before anything is written: what came in one read is answered in one write. No more than that:
-/// a neighbour's socket stands in line behind as many of the crowd's as are ready, each with a turn of this length.
+/// Maximum messages read before a write. Batching answers one read with one write, and the cap bounds how long other
+/// sockets wait.
 const TURN: usize = 8;
-/// Longest pause of a client that says many things at once, each time.
+/// Maximum throttling delay per batch.
 const PAUSE_MAX: Duration = Duration::from_millis(40);
-/// When an address with too many sockets may try again.
+/// Retry delay for an address with too many connections.
 const AGAIN_MS: u64 = 2_000;
-/// Small frames are gathered into writes of about this size. It stays with the socket once it was used.
+/// Small frames are coalesced into writes of about this size. Once allocated, the buffer stays with the socket.
 const WRITE_TOGETHER: usize = 2048;
 
-/// How a session goes on.
+/// What a session does next.
 enum Flow {
     On,
-    /// Say why, then close.
+    /// Send a close frame with this code.
     Close(Close),
-    /// The client is gone.
+    /// The client has disconnected.
     Gone,
 }
 
-/// Upgrades to a WebSocket, if there is room.
+/// Upgrades to a WebSocket if the connection limits allow it.
 pub(crate) fn upgrade(state: Arc<State>, peer: IpAddr, upgrade: WebSocketUpgrade) -> Response {
     if *state.draining.borrow() || state.sockets.load(Ordering::Relaxed) >= state.options.sockets_max {
         return Problem {
@@ -102,8 +102,8 @@ pub(crate) fn upgrade(state: Arc<State>, peer: IpAddr, upgrade: WebSocketUpgrade
         metrics::limited("socket");
         return Problem::rate(AGAIN_MS).into_response();
     };
-    // The defaults cost 134 KiB an idle viewer; these, under 5 (the write buffer is made when first needed). Frames over our own bound get a coded
-    // refusal up to a few times it; beyond that the library hangs up.
+    // The default buffers cost 134 KiB per idle viewer, and these less than 5 KiB. A frame somewhat above `frame_max`
+    // gets an error frame. Above this limit the library drops the connection.
     let limit = state.options.frame_max * 4;
     upgrade
         .read_buffer_size(1024)
@@ -119,15 +119,15 @@ pub(crate) fn upgrade(state: Arc<State>, peer: IpAddr, upgrade: WebSocketUpgrade
         })
 }
 
-/// Counts a socket for as long as it lives, from before it is one.
+/// Counts a connection against the limits, from before the upgrade until it closes.
 struct Counted {
     state: Arc<State>,
-    /// Whose it is; `None`: theirs aren't counted.
+    /// `None` if the address is exempt.
     household: Option<IpAddr>,
 }
 
 impl Counted {
-    /// `None`: its address has as many as it may.
+    /// `None` if the address is at its limit.
     fn new(state: Arc<State>, peer: IpAddr) -> Option<Counted> {
         let household = state.household(peer);
         if let Some(household) = household {
@@ -171,15 +171,14 @@ async fn serve(state: Arc<State>, peer: IpAddr, mut socket: WebSocket) {
     }
 }
 
-/// How long a client that said so many things at once pauses while all that is ready takes `line`, of which `free` is nobody's
-/// fault (zero: it never pauses).
+/// The throttling delay for a batch of `messages`, given the measured scheduler lag. A `threshold` of zero disables it.
 fn pause(line: Duration, free: Duration, said: usize) -> Option<Duration> {
     let beyond = line.checked_sub(free).filter(|_| !free.is_zero())?;
     let said = u32::try_from(said).unwrap_or(u32::MAX);
     Some(beyond.saturating_mul(said).min(PAUSE_MAX))
 }
 
-/// Writes a turn's frames, small ones together.
+/// Writes the frames with a single flush.
 async fn write(socket: &mut WebSocket, out: Vec<Message>) -> Result<(), axum::Error> {
     for message in out {
         socket.feed(message).await?;
@@ -187,38 +186,37 @@ async fn write(socket: &mut WebSocket, out: Vec<Message>) -> Result<(), axum::Er
     socket.flush().await
 }
 
-/// A seat and which join made it.
+/// A joined auction. `join` tells repeated joins of the same auction apart.
 struct Seated {
     auction: AuctionId,
     join: u64,
-    /// `None` while the join is under way.
+    /// `None` while the join is pending.
     seat: Option<Seat>,
-    /// A snapshot is on its way: no events until then.
+    /// A snapshot is pending, and no events are sent until it arrives.
     waiting: bool,
 }
 
 struct Session {
     state: Arc<State>,
-    /// Where it comes from.
     peer: IpAddr,
     user: Option<User>,
     inbox: Arc<Inbox>,
     seats: Vec<Seated>,
     joins: u64,
-    /// To the task that says this session's chat lines, once there was one.
+    /// Queue of the chat task, which is spawned on first use.
     speaker: Option<mpsc::Sender<(AuctionId, ChatLine)>>,
-    /// To the task that carries this session's bids, once there was one.
+    /// Queue of the bid task, which is spawned on first use.
     bidder: Option<mpsc::Sender<(Id, Command, OnItsWay)>>,
     strikes: u32,
-    /// How fast this client may speak, whatever it says.
+    /// Rate limit on all client frames.
     pace: Buckets<()>,
     begun: Instant,
     heard: Instant,
     pinged: bool,
     leave_at: Option<Instant>,
-    /// Messages heard since anything was written.
+    /// Messages read since the last write.
     turn: usize,
-    /// Samples of delay that were taken.
+    /// Latency samples accepted so far.
     samples: u64,
 }
 
@@ -264,7 +262,7 @@ impl Session {
 
     async fn run(&mut self, socket: &mut WebSocket) -> Option<Close> {
         let mut told = self.state.draining.subscribe();
-        // Made once: a session wakes twice for each bid.
+        // Created outside the loop, because a session wakes twice per bid.
         let mut draining = std::pin::pin!(told.wait_for(|d| *d));
         let mut look = std::pin::pin!(time::sleep_until(self.next_look().into()));
         loop {
@@ -273,12 +271,12 @@ impl Session {
                 () = self.inbox.wake.notified() => Flow::On,
                 () = &mut look => {
                     let flow = self.look();
-                    // Whoever spoke meanwhile is looked at later.
+                    // Activity in the meantime moves the deadline.
                     look.as_mut().reset(self.next_look().into());
                     flow
                 }
                 _ = &mut draining, if self.leave_at.is_none() => {
-                    // Spread, so that a drain is no stampede on the other edges.
+                    // Jitter, so that a drain causes no thundering herd on the other edges.
                     let spread = rand::random_range(0..=self.state.options.drain_ms);
                     self.leave_at = Some(Instant::now() + Duration::from_millis(spread));
                     Flow::On
@@ -301,9 +299,9 @@ impl Session {
         }
     }
 
-    /// A client that says many things at once lets others go first: the work of this node's shards, and whoever says one thing.
-    /// It pauses for as long as all that is ready here takes, beyond `line_ms`, once for each thing that it said: TCP tells
-    /// it to slow down, and no answer of anyone else stands in line behind it.
+    /// Applies backpressure to a pipelining client, so that shard tasks and other clients run first. It measures the
+    /// scheduler lag with a yield and sleeps for the excess over `line_ms`, once per message. TCP flow control then
+    /// slows the client down.
     async fn give_way(&self, said: usize) {
         let began = Instant::now();
         tokio::task::yield_now().await;
@@ -314,7 +312,7 @@ impl Session {
         }
     }
 
-    /// A message, and those that came with it: what they are answered at once leaves in one write.
+    /// Handles a message and those already buffered behind it, so that their immediate replies share one write.
     fn messages(&mut self, first: Option<Result<Message, axum::Error>>, socket: &mut WebSocket) -> Flow {
         let mut flow = self.message(first);
         self.turn = 1;
@@ -334,7 +332,7 @@ impl Session {
     fn message(&mut self, message: Option<Result<Message, axum::Error>>) -> Flow {
         let message = match message {
             None => return Flow::Gone,
-            // Too long for the library, or bytes that are no text: it can't be told apart from noise.
+            // The frame exceeds the library's limit or is not valid UTF-8.
             Some(Err(error)) => {
                 tracing::debug!(%error, "a socket ended in an error");
                 return Flow::Close(Close::Malformed);
@@ -357,7 +355,7 @@ impl Session {
         }
     }
 
-    /// When to look at the socket though nothing happened: to ping, to give it up, to leave, or to sign it out.
+    /// The next timer deadline: ping, idle timeout, drain or token expiry.
     fn next_look(&self) -> Instant {
         let options = &self.state.options;
         let quiet = if self.pinged {
@@ -391,7 +389,7 @@ impl Session {
         Flow::On
     }
 
-    /// Writes a bounded turn of what is due: verdicts, then the boards.
+    /// Writes a bounded batch: queued replies first, then room frames.
     async fn pump(&mut self, socket: &mut WebSocket) -> Flow {
         if self.inbox.overflown() {
             return Flow::Close(Close::Slow);
@@ -427,7 +425,7 @@ impl Session {
         Flow::On
     }
 
-    /// One seat's turn; whether it has more.
+    /// Reads one subscription's batch and returns whether it has more.
     fn read(&mut self, i: usize, frames: &mut Vec<Utf8Bytes>) -> bool {
         let seated = &mut self.seats[i];
         let Some(seat) = &mut seated.seat else { return false };
@@ -455,7 +453,7 @@ impl Session {
     }
 
     fn seated(&mut self, join: u64, seat: Seat, frames: Vec<Utf8Bytes>, out: &mut Vec<Message>) {
-        // Left, or joined anew, meanwhile: then the seat is dropped.
+        // If the client has left or rejoined in the meantime, the subscription is dropped.
         if let Some(seated) = self.seats.iter_mut().find(|s| s.join == join) {
             seated.seat = Some(seat);
             out.extend(frames.into_iter().map(Message::Text));
@@ -468,7 +466,7 @@ impl Session {
         };
         let Some(seat) = &mut seated.seat else { return };
         seated.waiting = false;
-        // Without a snapshot the next turn asks again, with the newest state by then.
+        // If the snapshot failed, the next read sends the latest state and requests another.
         if let Some(start) = start {
             seat.moved(&start);
             out.extend(start.frames.into_iter().map(Message::Text));
@@ -480,7 +478,7 @@ impl Session {
 mod tests {
     use super::*;
 
-    /// The bytes that an idle viewer's task holds.
+    /// The size of a session's future.
     fn size<F: Future>(_: impl FnOnce(Arc<State>, WebSocket) -> F) -> usize {
         size_of::<F>()
     }

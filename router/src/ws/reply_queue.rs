@@ -1,5 +1,7 @@
-//! What short tasks leave for a session: the verdict lane. Never dropped, so bounded by closing: a viewer that takes no
-//! verdicts within the bound is closed 4408, comes back, and asks again with the same ids.
+//! The queue of verdicts and other replies that helper tasks leave for a session.
+//!
+//! Replies are never dropped silently. On overflow the connection is closed with 4408, and the client reconnects and
+//! retries with the same ids.
 
 use crate::room::{Seat, Start};
 use axum::extract::ws::Utf8Bytes;
@@ -13,21 +15,20 @@ use std::{
 };
 use tokio::sync::Notify;
 
-/// Something for the session.
 pub(super) enum Item {
     Frame(Utf8Bytes),
     Ping,
-    /// A join came through.
+    /// A join succeeded.
     Seated {
         join: u64,
         seat: Box<Seat>,
         frames: Vec<Utf8Bytes>,
     },
-    /// A join was refused (the client was told).
+    /// A join failed. The error frame is queued separately.
     Refused {
         join: u64,
     },
-    /// The snapshot for a viewer that was behind.
+    /// The snapshot for a lagging viewer.
     Snapshot {
         join: u64,
         start: Option<Start>,
@@ -40,15 +41,14 @@ struct Waiting {
     bytes: usize,
 }
 
-/// The inbox of one session.
 pub(super) struct Inbox {
-    /// Notified by tasks and rooms alike.
+    /// Notified by both helper tasks and rooms.
     pub(super) wake: Arc<Notify>,
     waiting: Mutex<Waiting>,
     bytes_max: usize,
-    /// Bids on their way.
+    /// In-flight bids.
     pub(super) bids: Arc<AtomicUsize>,
-    /// Joins on their way.
+    /// In-flight joins.
     pub(super) joins: Arc<AtomicUsize>,
 }
 
@@ -67,7 +67,7 @@ impl Inbox {
         self.put(Item::Frame(frame));
     }
 
-    /// A frame from the session's own task, which looks here before it sleeps: nobody needs to be woken.
+    /// Queues a frame without a wake-up. For the session's own task, which drains the queue before it sleeps.
     pub(super) fn push_own(&self, frame: Utf8Bytes) {
         self.keep(Item::Frame(frame));
     }
@@ -83,7 +83,7 @@ impl Inbox {
 
     fn keep(&self, item: Item) {
         let mut waiting = self.waiting.lock();
-        // Frames are what can pile up; joins and snapshots are one per seat.
+        // Only frames can pile up. There is at most one join or snapshot per subscription.
         if let Item::Frame(frame) = &item {
             waiting.bytes += frame.len();
         }
@@ -92,7 +92,7 @@ impl Inbox {
         }
     }
 
-    /// Whether a verdict found no room: the session must end.
+    /// Whether a reply did not fit, in which case the session must close.
     pub(super) fn overflown(&self) -> bool {
         self.waiting.lock().bytes > self.bytes_max
     }
@@ -104,7 +104,7 @@ impl Inbox {
     }
 }
 
-/// One more of something on its way, if the bound allows; counted down when dropped.
+/// Counts one in-flight operation against a limit, until it is dropped.
 pub(super) struct OnItsWay(Arc<AtomicUsize>);
 
 impl OnItsWay {

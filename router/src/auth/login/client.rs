@@ -1,11 +1,11 @@
-//! The way out to providers: short answers in JSON, in time, from where we asked and nowhere else.
+//! The HTTP client for identity providers and push services, with a timeout, a response size limit and no redirects.
 
 use super::Failure;
 use reqwest::{Client, RequestBuilder, redirect::Policy};
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 
-/// Longest answer, bytes: a provider's keys are some kilobytes.
+/// A provider's key set takes a few kilobytes.
 const ANSWER_MAX: usize = 256 * 1024;
 
 /// Cheap to clone.
@@ -14,9 +14,9 @@ pub(crate) struct Wire(Client);
 
 impl Wire {
     pub(crate) fn new(patience: Duration) -> reqwest::Result<Wire> {
-        // Harmless where the process has one already; without any `reqwest` panics.
+        // `reqwest` panics without a default provider. Installing one twice is harmless.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        // A provider that sends us elsewhere would choose whom we tell the secret.
+        // Following a redirect would let the provider choose who receives the client secret.
         let client = Client::builder().redirect(Policy::none()).timeout(patience).build()?;
         Ok(Wire(client))
     }
@@ -30,9 +30,9 @@ impl Wire {
     }
 }
 
-/// What a provider says, or the error that it names (RFC 6749, section 5.2).
+/// Sends a request and parses the JSON response, or the OAuth error in it (RFC 6749, section 5.2).
 pub(super) async fn answer<T: DeserializeOwned>(request: RequestBuilder) -> Result<T, Failure> {
-    // Addresses may hold codes: they stay out of errors.
+    // URLs may contain authorization codes, so keep them out of errors.
     let gone = |error: reqwest::Error| Failure::Provider(error.without_url().to_string());
     let mut response = request
         .header("accept", "application/json")

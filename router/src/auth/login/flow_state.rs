@@ -1,33 +1,33 @@
-//! One attempt to sign in, from the click to the provider's answer: all of it in a cookie, and what is derived from that.
+//! The state of one login flow. It lives in a signed cookie, from which the OAuth parameters are derived.
 //!
-//! | value | shown to | for |
+//! | value | visible to | purpose |
 //! |---|---|---|
-//! | cookie | this browser | who began, and where they go back to |
-//! | `state` | the provider, and back | the answer belongs to this browser |
-//! | `nonce` | the provider, in its token | the token was made for this attempt |
-//! | `verifier` | the provider, at the end; before only its hash | whoever steals the code can't use it |
+//! | cookie | the browser | holds the provider and the return path |
+//! | `state` | the provider and the browser | binds the callback to this browser (CSRF) |
+//! | `nonce` | the provider, which puts it in the ID token | binds the ID token to this flow |
+//! | `verifier` | the provider, at first only as a hash | makes a stolen code useless (PKCE) |
 
 use crate::auth::signer::Seals;
 use auction::Id;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use ring::digest::{SHA256, digest};
 
-/// How long somebody may take at the provider's, ms.
+/// How long the user may spend at the provider.
 pub(crate) const LASTS_MS: u64 = 10 * 60_000;
-/// Longest way back.
+/// Maximum length of the return path.
 const BACK_MAX: usize = 512;
 const USE: &str = "sign-in";
 
-/// See the module's story.
+/// One login in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Attempt {
     /// The provider's id.
     pub(crate) provider: String,
-    /// The account that gets another way to sign in by it.
+    /// The account to link the identity to, if this flow links one.
     pub(crate) link: Option<Id>,
-    /// The path that the page goes back to.
+    /// The path to return to afterwards.
     pub(crate) back: String,
-    /// Where the provider sends the browser.
+    /// The OAuth redirect URI.
     pub(crate) redirect: String,
     pub(crate) state: String,
     pub(crate) nonce: String,
@@ -35,7 +35,7 @@ pub(crate) struct Attempt {
 }
 
 impl Attempt {
-    /// A new one, and the cookie's value. `at_ms`: wall time. None: the way back is none of ours.
+    /// Starts a flow at wall time `at_ms` and returns it with the cookie value. `None` if `back` is not a local path.
     pub(crate) fn begin(
         seals: &Seals,
         provider: &str,
@@ -57,7 +57,7 @@ impl Attempt {
         Some((attempt, cookie))
     }
 
-    /// The attempt that a cookie is of, if we made it and it isn't over.
+    /// Recovers the flow from a cookie that is authentic and has not expired.
     pub(crate) fn read(seals: &Seals, cookie: &str, redirect: &str, now_ms: u64) -> Option<Attempt> {
         let opened = seals.open(USE, cookie)?;
         let mut parts = opened.text.split('.');
@@ -77,16 +77,16 @@ impl Attempt {
         })
     }
 
-    /// The verifier's hash, for the provider (S256).
+    /// The PKCE code challenge (S256).
     pub(crate) fn challenge(&self) -> String {
         URL_SAFE_NO_PAD.encode(digest(&SHA256, self.verifier.as_bytes()))
     }
 }
 
-/// A path on this server and nothing that a browser reads as another one.
+/// Whether `path` stays on this server in any browser. Prevents open redirects.
 fn is_own_path(path: &str) -> bool {
     let plain = path.bytes().all(|b| b.is_ascii_graphic() && b != b'\\' && b != b'#');
-    // Browsers drop `/.` before they look where the host ends.
+    // Browsers remove `/.` before they parse the host, so `//` is unsafe anywhere in the path.
     let stays = !path.split('?').next().unwrap_or_default().contains("//");
     path.starts_with('/') && stays && plain && path.len() <= BACK_MAX
 }

@@ -1,8 +1,8 @@
-//! Signing in by a provider, staying signed in, and leaving.
+//! Endpoints for login, token refresh and logout.
 //!
-//! The browser comes twice: to be sent to the provider, and back with a code. It leaves with a session key behind `#` in its address,
-//! which no server is sent and which opens once: the page turns it into a token at once (`refresh`). Nothing here is proven by a
-//! cookie; the one that there is only says which attempt this browser began (`signin::attempt`).
+//! The browser makes two requests: one is redirected to the provider, and the other is the callback with the code. The
+//! callback returns a single-use refresh token in the URL fragment, which is never sent to a server, and the page
+//! exchanges it immediately. Cookies never authenticate a user. They only bind a flow to the browser that started it.
 
 use super::{
     Failure, Known, Proven,
@@ -34,25 +34,26 @@ use std::sync::Arc;
 use utoipa::ToSchema;
 
 const COOKIE: &str = "rushroom-signin";
-/// Tells the page that what stands behind `#` was put there for this browser: else a link could sign somebody in as somebody else.
+/// Lets the page check that the URL fragment was issued to this browser. Otherwise a link could log a victim in to an
+/// attacker's account.
 const ARRIVED: &str = "rushroom-arrived";
-/// So much of it is in the cookie, from its end.
+/// Number of trailing characters of the fragment that the cookie repeats.
 const ARRIVED_TAIL: usize = 16;
 const ARRIVED_S: u64 = 60;
-/// Longest hint to a provider.
+/// Maximum length of `login_hint`.
 const HINT_MAX: usize = 128;
 
-/// One way to sign in.
+/// An identity provider.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Provider)]
 pub(crate) struct Way {
-    /// Goes into `/auth/{id}`.
+    /// The `{provider}` in `/auth/{provider}`.
     id: String,
-    /// For people.
+    /// Display name.
     label: String,
 }
 
-/// The ways to sign in that this cluster has.
+/// List the identity providers.
 #[utoipa::path(get, path = "/api/v1/auth/providers", responses((status = 200, body = Vec<Way>)))]
 pub(crate) async fn ways(FromState(state): FromState<Arc<State>>) -> axum::Json<Vec<Way>> {
     let way = |known: &Known| Way {
@@ -62,25 +63,24 @@ pub(crate) async fn ways(FromState(state): FromState<Arc<State>>) -> axum::Json<
     axum::Json(state.providers.iter().map(way).collect())
 }
 
-/// The keys that verify the cluster's tokens (RFC 7517).
+/// Get the public keys that verify the cluster's tokens (RFC 7517).
 #[utoipa::path(get, path = "/.well-known/jwks.json", responses((status = 200, body = serde_json::Value)))]
 pub(crate) async fn jwks(FromState(state): FromState<Arc<State>>) -> axum::Json<serde_json::Value> {
     axum::Json(state.tokens.jwks())
 }
 
-/// How somebody comes.
 #[derive(Deserialize, Default)]
 #[serde(default)]
 pub(crate) struct Coming {
     back: Option<String>,
     login_hint: Option<String>,
-    /// Leave to add a way to sign in, by who wants it.
+    /// A link ticket, to add the identity to an existing account.
     link: Option<String>,
-    /// They were sent here already, to where providers send people back to.
+    /// Set after the redirect to the public URL, to prevent a redirect loop.
     here: Option<u8>,
 }
 
-/// Sends a browser to a provider (303), which sends it back to `/auth/{provider}/callback`.
+/// Start a login. Redirects (303) to the provider, which redirects back to `/auth/{provider}/callback`.
 #[utoipa::path(get, path = "/auth/{provider}", params(("provider" = String, Path), ("back" = Option<String>, Query),
     ("login_hint" = Option<String>, Query), ("link" = Option<String>, Query)),
     responses((status = 303), (status = 400, body = Problem), (status = 404, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
@@ -96,7 +96,7 @@ pub(crate) async fn begin(
     let known = known(&state, &id)?;
     let base = state.public_url();
     let back = coming.back.unwrap_or_else(|| "/".into());
-    // The cookie must lie where the provider sends the browser back to.
+    // The cookie must be set on the host that receives the callback.
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
     let there = base.split("://").nth(1).unwrap_or_default();
     if coming.here.is_none() && host != Some(there) {
@@ -132,7 +132,6 @@ pub(crate) async fn begin(
     })
 }
 
-/// What a provider sends back.
 #[derive(Deserialize, Default)]
 #[serde(default)]
 pub(crate) struct Returning {
@@ -142,8 +141,8 @@ pub(crate) struct Returning {
     error: Option<String>,
 }
 
-/// Where a provider sends a browser back to. It goes on to the page that it came from (303), with `#signed-in=KEY` for
-/// `/api/v1/auth/refresh`, `#linked=PROOF` for `/api/v1/me/identities`, or `#sign-in-failed=CODE`.
+/// Finish a login. Redirects (303) to the original page with `#signed-in=KEY` for `/api/v1/auth/refresh`,
+/// `#linked=PROOF` for `/api/v1/me/identities`, or `#sign-in-failed=CODE`.
 #[utoipa::path(get, path = "/auth/{provider}/callback", params(("provider" = String, Path), ("code" = Option<String>, Query),
     ("state" = Option<String>, Query), ("iss" = Option<String>, Query), ("error" = Option<String>, Query)),
     responses((status = 303), (status = 400, body = Problem), (status = 404, body = Problem), (status = 429, body = Problem)))]
@@ -184,7 +183,7 @@ pub(crate) async fn callback(
     })
 }
 
-/// From a provider's answer to what the page is told: a session's key, or a proof for the account that wants another way in.
+/// Validates the callback and returns the URL fragment for the page: a refresh token or a link proof.
 async fn arrive(
     state: &Arc<State>,
     known: &Known,
@@ -210,7 +209,7 @@ async fn arrive(
     Ok(format!("signed-in={}", key.sealed(&state.seals)))
 }
 
-/// A session for whom a provider vouched for: in their own account, or in the one that their identity leads to.
+/// Creates a session in the identity's own account, or in the account that it is linked to.
 async fn sign_in(state: &Arc<State>, proven: Proven, device: String) -> Result<SessionKey, Failure> {
     let identity = proven.id().ok_or(Failure::Unproven("no subject"))?;
     let session = Id::parse(&format!("s-{}", crate::accounts::guest::base32(rand::random(), 12)));
@@ -248,7 +247,7 @@ async fn sign_in(state: &Arc<State>, proven: Proven, device: String) -> Result<S
         Err(problem) if problem.code == "no_account" => {}
         Err(problem) => return Err(failed(problem)),
     }
-    // That account is gone, or doesn't know of it (any more).
+    // The link is dangling: the account was deleted or does not list this identity.
     crate::accounts::identities::release(state, &person, [&identity]).await;
     let found = state.person(&identity, wish).await.map_err(failed)?;
     let own = found.leads.is_none().then_some(identity);
@@ -256,25 +255,25 @@ async fn sign_in(state: &Arc<State>, proven: Proven, device: String) -> Result<S
     Ok(SessionKey { person, session, turn })
 }
 
-/// A session's key.
+/// A refresh token.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct KeyBody {
-    /// As it was given last.
+    /// The most recently issued refresh token.
     key: String,
-    /// Signing out: of all sessions.
+    /// On logout, ends all of the user's sessions.
     #[serde(default)]
     everywhere: bool,
 }
 
-/// A token, whom it proves, and the key to the next one.
+/// An access token, its user and the next refresh token.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Session)]
 pub(crate) struct SessionBody {
     token: String,
     expires_at_ms: u64,
     user: UserBody,
-    /// Opens once. Kept secret, it keeps somebody signed in for as long as it is used now and then.
+    /// The single-use refresh token. Keep it secret: regular use extends the session indefinitely.
     key: String,
 }
 
@@ -282,8 +281,8 @@ pub(crate) fn opened(state: &State, key: &str) -> Result<SessionKey, Problem> {
     SessionKey::open(&state.seals, key).ok_or_else(|| Problem::edge(EdgeCode::SessionEnded))
 }
 
-/// The next token of a session. The key that was sent opens nothing any more; who sends an old one ends the session for
-/// everybody (but for half a minute, in which a lost answer is given again).
+/// Exchange a refresh token for an access token and a new refresh token. Reusing an old one ends the session, except
+/// within 30 seconds, so that a lost response can be retried.
 #[utoipa::path(post, path = "/api/v1/auth/refresh", request_body = KeyBody,
     responses((status = 200, body = SessionBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 429, body = Problem)))]
@@ -311,14 +310,14 @@ pub(crate) async fn refresh(
     }))
 }
 
-/// A token for somebody with an account.
 fn token(state: &State, person: &Person) -> Result<(String, crate::auth::User), Problem> {
     let (rights, lasts_ms) = (state.rights_of(person), state.options.access_ms);
     let minted = state.tokens.mint_for(&person.id, &person.name, rights, lasts_ms);
     minted.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))
 }
 
-/// Ends a session, or all of that person's: then tokens that are out are refused, too. (One session's end by themselves, within minutes.)
+/// Log out of one session or all of them. Logging out everywhere also revokes existing access tokens. Otherwise they
+/// expire within minutes.
 #[utoipa::path(post, path = "/api/v1/auth/sign-out", request_body = KeyBody,
     responses((status = 204), (status = 401, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn sign_out(
@@ -361,7 +360,7 @@ fn see(to: &str, cookie: Option<&str>) -> Response {
     response
 }
 
-/// `Lax`: it must come along when the provider sends the browser back.
+/// `SameSite=Lax`, because the cookie must accompany the provider's cross-site redirect.
 fn cookie_of(base: &str, value: &str, lasts_s: u64) -> String {
     let secure = secure(base);
     format!("{COOKIE}={value}; Path=/auth; Max-Age={lasts_s}; HttpOnly; SameSite=Lax{secure}")
@@ -382,13 +381,13 @@ fn cookie_in(headers: &HeaderMap) -> Option<&str> {
     pairs.find(|(name, _)| *name == COOKIE).map(|(_, value)| value)
 }
 
-/// What somebody signs in with, so that they know it again in a list.
+/// A short browser and OS label for the session list.
 fn device(headers: &HeaderMap) -> String {
     let agent = headers
         .get(header::USER_AGENT)
         .and_then(|agent| agent.to_str().ok())
         .unwrap_or_default();
-    // Each names those before it, too.
+    // Order matters, because user agents also name the browsers that they derive from.
     let browsers = [
         ("Edg", "Edge"),
         ("OPR", "Opera"),

@@ -1,13 +1,13 @@
-//! Another way to sign in to an account: proof that one person is behind both.
+//! Signed tickets and proofs that link another identity to an account.
 //!
 //! ```text
-//!   page --token of m-ann--> ticket{m-ann} --/auth/kakao?link=ticket--> … provider … --#linked=proof{m-ann, whom}--> page
+//!   page --token of m-ann--> ticket{m-ann} --/auth/kakao?link=ticket--> provider --#linked=proof{m-ann, identity}--> page
 //!   page --token of m-ann, proof--> linked
 //! ```
 //!
-//! The account's own token is asked for at both ends. Without the ticket somebody could have *their* identity proven for
-//! another's account, and lure the owner to a page that hands the proof in. Without the token at the end somebody could lure a
-//! person through a provider where they are signed in, and would own what is proven there.
+//! Both ends require the account's access token. Without the ticket, an attacker could get a proof of their own
+//! identity for a victim's account and lure the victim into submitting it. Without the final token, an attacker could
+//! send a victim through a provider where the victim is logged in, and capture that identity.
 
 use super::{Proven, flow_state::LASTS_MS};
 use crate::auth::signer::Seals;
@@ -22,12 +22,12 @@ fn fresh(at: &str, now_ms: u64) -> Option<()> {
     (age <= LASTS_MS).then_some(())
 }
 
-/// Says that `account` wants another way to sign in.
+/// Issues a ticket that lets `account` start linking.
 pub(crate) fn ticket(seals: &Seals, account: &Id, now_ms: u64) -> String {
     seals.seal(TICKET, &format!("{now_ms}.{account}"))
 }
 
-/// Whose ticket it is, if it is good still.
+/// The account of a valid, unexpired ticket.
 pub(crate) fn holder(seals: &Seals, ticket: &str, now_ms: u64) -> Option<Id> {
     let opened = seals.open(TICKET, ticket)?;
     let (at, account) = opened.text.split_once('.')?;
@@ -35,13 +35,13 @@ pub(crate) fn holder(seals: &Seals, ticket: &str, now_ms: u64) -> Option<Id> {
     Id::parse(account)
 }
 
-/// Says that whoever is `account` has proven to be this person, too.
+/// Issues a proof that the owner of `account` also controls this identity.
 pub(crate) fn proof(seals: &Seals, account: &Id, proven: &Proven, now_ms: u64) -> String {
     let [issuer, subject] = [&proven.issuer, &proven.subject].map(|text| URL_SAFE_NO_PAD.encode(text));
     seals.seal(PROOF, &format!("{now_ms}.{account}.{issuer}.{subject}"))
 }
 
-/// Whom `account` has proven to be, too.
+/// The identity in a valid, unexpired proof for `account`.
 pub(crate) fn proven(seals: &Seals, proof: &str, account: &Id, now_ms: u64) -> Option<Proven> {
     let opened = seals.open(PROOF, proof)?;
     let mut parts = opened.text.split('.');

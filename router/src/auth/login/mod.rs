@@ -1,19 +1,18 @@
-//! Sign-in by those who vouch for people: the authorization code flow with PKCE, one provider behind one trait each.
+//! Login through external identity providers: the OAuth 2 authorization code flow with PKCE.
 //!
 //! ```text
-//!   page --/auth/google?back=/a/x--> edge --cookie {attempt}, redirect--> provider: person says yes
+//!   page --/auth/google?back=/a/x--> edge --flow cookie, redirect--> provider: user consents
 //!                                     ^                                        |
 //!        page <--back#signed-in=KEY-- edge <--/auth/google/callback?code&state-'
-//!                                      |--code, verifier--> provider --ID token--> proven --> account's shard: a session
+//!                                      |--code, verifier--> provider --ID token--> account's shard: new session
 //! ```
 //!
-//! No edge remembers anything between the two visits: state, nonce and verifier are made of what the browser's cookie says and of
-//! the cluster's secret (`attempt`). So any edge behind the same address can finish what another began, and a forged or
-//! foreign callback fits no cookie.
+//! Edges keep no state between the two requests. State, nonce and verifier are derived from the cookie and the cluster
+//! secret (see [`flow_state`]), so any edge behind the same address can finish a flow, and a forged callback matches no
+//! cookie.
 //!
-//! A person is (issuer, subject), never an address of theirs: nobody takes over an account by owning a mailbox.
-//!
-//! Deliberately absent: passwords; what a person may (`auction::people`); our own tokens (`auth`).
+//! A user is identified by issuer and subject, never by email address, so control of a mailbox cannot take over an
+//! account. There are no passwords.
 
 pub(crate) mod client;
 pub(crate) mod flow_state;
@@ -31,7 +30,7 @@ use auction::Id;
 use flow_state::Attempt;
 use std::{fmt, sync::Arc, time::Duration};
 
-/// A text that never shows in a log.
+/// A string that is redacted in `Debug` output.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Hidden(pub String);
 
@@ -41,41 +40,41 @@ impl fmt::Debug for Hidden {
     }
 }
 
-/// How somebody who vouches for people is spoken to.
+/// Configuration of an identity provider.
 #[derive(Clone, Debug)]
 pub struct ProviderOptions {
-    /// In addresses: `/auth/{id}`.
+    /// The `{id}` in `/auth/{id}`.
     pub id: String,
-    /// On buttons.
+    /// The label of the login button.
     pub label: String,
-    /// Which protocol, and where.
+    /// The protocol and its endpoints.
     pub speaks: Speaks,
-    /// Our name there.
+    /// The OAuth client id.
     pub client: String,
-    /// What proves that it is us; empty: a public client, PKCE alone.
+    /// The OAuth client secret. Empty for a public client that relies on PKCE alone.
     pub secret: Hidden,
 }
 
-/// What a provider speaks.
+/// An identity provider's protocol.
 #[derive(Clone, Debug)]
 pub enum Speaks {
-    /// OpenID Connect, as the issuer's own discovery document says.
+    /// OpenID Connect, configured by the issuer's discovery document.
     Oidc {
-        /// Its address, exactly as its tokens name it.
+        /// The issuer URL, exactly as it appears in ID tokens.
         issuer: String,
-        /// What is asked for: `openid`, and what it calls a name.
+        /// The requested scopes: `openid` and the one that grants the display name.
         scope: String,
     },
-    /// OAuth 2 with Naver's envelope around the profile.
+    /// OAuth 2 with Naver's profile API.
     Naver {
-        /// Where its three endpoints lie: authorization and token, and the profile.
+        /// Base URL of the authorization and token endpoints.
         login: String,
-        /// The profile's host.
+        /// Base URL of the profile API.
         api: String,
     },
 }
 
-/// Whom a provider has vouched for.
+/// An identity that a provider has authenticated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Proven {
     pub(crate) issuer: String,
@@ -84,10 +83,10 @@ pub(crate) struct Proven {
 }
 
 impl Proven {
-    /// The account's id: the same for the same person at the same provider, and no other's.
+    /// The account id, a hash of issuer and subject.
     pub(crate) fn id(&self) -> Option<Id> {
         let mut hash = ring::digest::Context::new(&ring::digest::SHA256);
-        // A length, so that neither can lend the other a letter.
+        // The length prefix makes the concatenation unambiguous.
         hash.update(&(self.issuer.len() as u64).to_le_bytes());
         hash.update(self.issuer.as_bytes());
         hash.update(self.subject.as_bytes());
@@ -95,22 +94,22 @@ impl Proven {
     }
 }
 
-/// Why nobody was vouched for. The person is told the code, the log the words.
+/// Why a login failed. The user gets the code, and the log gets the message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Failure {
-    /// They said no, or the provider did.
+    /// The user or the provider denied the request.
     #[error("the provider refused: {0}")]
     Denied(String),
-    /// The provider doesn't answer as it should, or not at all.
+    /// The provider is unreachable or sent an invalid response.
     #[error("the provider can't be used: {0}")]
     Provider(String),
-    /// What came back isn't for this attempt, or isn't true.
+    /// The response failed validation or belongs to another flow.
     #[error("not proven: {0}")]
     Unproven(&'static str),
 }
 
 impl Failure {
-    /// What the page is told.
+    /// The error code for the page.
     pub(crate) fn code(&self) -> &'static str {
         match self {
             Failure::Denied(_) => "denied",
@@ -120,30 +119,29 @@ impl Failure {
     }
 }
 
-/// Somebody who vouches for people.
+/// An identity provider.
 #[async_trait]
 pub(crate) trait Provider: Send + Sync {
-    /// Where the browser is sent.
+    /// The authorization URL to redirect the browser to.
     async fn ask(&self, attempt: &Attempt, hint: Option<&str>) -> Result<String, Failure>;
-    /// Whom the code stands for. `issuer`: who says that it sent the browser back (RFC 9207).
+    /// Exchanges an authorization code for an identity. `issuer` is the callback's `iss` parameter (RFC 9207).
     async fn prove(&self, attempt: &Attempt, code: &str, issuer: Option<&str>) -> Result<Proven, Failure>;
-    /// Whether it is there at all, as far as it can be asked.
+    /// Checks that the provider is reachable, if its protocol allows that.
     async fn answers(&self) -> Result<(), Failure> {
         Ok(())
     }
 }
 
-/// A provider, and how pages show it.
+/// A configured provider.
 pub(crate) struct Known {
     pub(crate) id: String,
     pub(crate) label: String,
     pub(crate) provider: Arc<dyn Provider>,
 }
 
-/// Longest wait for a provider.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Those that the options name.
+/// Builds the configured providers.
 pub(crate) fn providers(options: &[ProviderOptions]) -> Vec<Known> {
     if options.is_empty() {
         return Vec::new();

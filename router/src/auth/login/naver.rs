@@ -1,6 +1,6 @@
-//! Naver: OAuth 2 with a profile in an envelope of its own, and no ID token.
+//! Naver login: OAuth 2 with a proprietary profile API and no ID token.
 //!
-//! What proves the person is the access token that we got for our code, asked for by us over TLS: it never came through the browser.
+//! The access token is trustworthy because the edge fetches it directly over TLS. It never passes through the browser.
 
 use super::{
     Failure, Hidden, Proven, Provider, ProviderOptions,
@@ -11,12 +11,11 @@ use super::{
 use async_trait::async_trait;
 use serde::Deserialize;
 
-/// Stands for the issuer, which Naver doesn't name.
+/// Used as the issuer, because Naver defines none.
 const ISSUER: &str = "https://nid.naver.com";
-/// What a profile's envelope says if all is well.
+/// The `resultcode` of a successful profile response.
 const GOOD: &str = "00";
 
-/// See the module's story.
 pub(crate) struct Naver {
     wire: Wire,
     login: String,
@@ -27,7 +26,7 @@ pub(crate) struct Naver {
 
 #[derive(Deserialize)]
 struct Tokens {
-    /// Errors come with status 200, too.
+    /// Errors also arrive with status 200.
     access_token: Option<String>,
     error: Option<String>,
 }

@@ -1,8 +1,8 @@
-//! OpenID Connect: who an issuer says that somebody is, checked as OpenID Connect Core 1.0, section 3.1.3.7, wants it.
+//! An OpenID Connect relying party. ID tokens are validated as in OpenID Connect Core 1.0, section 3.1.3.7.
 //!
-//! The issuer's own documents (where to ask, which keys it signs with) are kept for an hour; a token by a key that isn't among
-//! them has the keys fetched again, so that a rotation hurts nobody. That is so every ten seconds at most, whatever came of it: a flood of
-//! nonsense can't hurt. While an issuer gives its keys slowly, or not at all, those that are known stay good.
+//! The discovery document and key set are cached for an hour. An unknown key id triggers a refresh, which handles key
+//! rotation. Refreshes happen at most every ten seconds, even if they fail, so bogus tokens cannot flood the issuer.
+//! Cached keys stay valid while the issuer is slow or down.
 
 use super::{
     Failure, Hidden, Proven, Provider, ProviderOptions,
@@ -19,18 +19,15 @@ use serde::Deserialize;
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::Mutex, time::Instant};
 
-/// How long an issuer's documents are believed.
 const FRESH: Duration = Duration::from_secs(3_600);
-/// Between two looks for them.
 const AGAIN: Duration = Duration::from_secs(10);
-/// What an ID token may be signed with. `none` and shared secrets aren't here.
+/// Accepted signature algorithms. `none` and HMAC are excluded.
 const SIGNED_BY: [Algorithm; 3] = [Algorithm::RS256, Algorithm::ES256, Algorithm::EdDSA];
-/// Clocks that differ by less are alike, s.
+/// Tolerated clock skew.
 const LEEWAY_S: u64 = 60;
-/// A subject is no longer (section 2).
+/// From OpenID Connect Core, section 2.
 const SUBJECT_MAX: usize = 255;
 
-/// What proves people by an issuer's word.
 pub(crate) struct Oidc {
     issuer: Arc<Issuer>,
     client: String,
@@ -38,12 +35,12 @@ pub(crate) struct Oidc {
     scope: String,
 }
 
-/// An issuer, as far as it is known.
+/// An issuer and its cached metadata.
 struct Issuer {
     wire: Wire,
     name: String,
     found: ArcSwapOption<Found>,
-    /// When its documents were looked for last. Locked meanwhile: one asks.
+    /// Time of the last fetch. Locked during a fetch, so that only one runs.
     looked: Mutex<Option<Instant>>,
 }
 
@@ -53,7 +50,7 @@ struct Found {
     keys: JwkSet,
 }
 
-/// The discovery document, as far as it concerns us.
+/// The fields of the discovery document that the edge uses.
 #[derive(Deserialize)]
 struct Places {
     issuer: String,
@@ -62,7 +59,7 @@ struct Places {
     jwks_uri: String,
     #[serde(default)]
     authorization_response_iss_parameter_supported: bool,
-    /// How a client may prove itself. Left out: in the header.
+    /// If absent, the default is HTTP Basic authentication.
     token_endpoint_auth_methods_supported: Option<Vec<String>>,
 }
 
@@ -101,7 +98,7 @@ impl Issuer {
         })
     }
 
-    /// The newest documents, after a look for newer ones if that is due.
+    /// Fetches the metadata unless that was tried recently, and returns the latest known version.
     async fn look(self: Arc<Issuer>) -> Result<Arc<Found>, Failure> {
         let mut looked = self.looked.lock().await;
         if looked.is_none_or(|at| at.elapsed() >= AGAIN) {
@@ -135,22 +132,22 @@ impl Oidc {
         }
     }
 
-    /// The issuer's documents. `lacks`: what is known isn't enough.
+    /// Returns the issuer's metadata. `refresh` bypasses the cache.
     async fn found(&self, lacks: bool) -> Result<Arc<Found>, Failure> {
         let known = self.issuer.found.load_full().filter(|_| !lacks);
         if let Some(found) = known.as_ref().filter(|found| found.at.elapsed() < FRESH) {
             return Ok(found.clone());
         }
-        // A task of its own: somebody who goes away meanwhile takes nothing from those who wait.
+        // A separate task, so that one cancelled request does not abort the fetch for other waiters.
         let look = tokio::spawn(self.issuer.clone().look());
         match known {
-            // Old ones are better than to wait.
+            // Serve stale metadata while it is revalidated.
             Some(found) => Ok(found),
             None => look.await.map_err(|error| Failure::Provider(error.to_string()))?,
         }
     }
 
-    /// The key that a token names, or the only one that there is.
+    /// The key with this id, or the issuer's only key if the token names none.
     async fn key(&self, kid: Option<&str>) -> Result<Jwk, Failure> {
         for lacks in [false, true] {
             let found = self.found(lacks).await?;
@@ -220,7 +217,7 @@ impl Provider for Oidc {
     async fn prove(&self, attempt: &Attempt, code: &str, issuer: Option<&str>) -> Result<Proven, Failure> {
         let found = self.found(false).await?;
         let places = &found.places;
-        // Else the code of one issuer would be given to another (mix-up).
+        // Prevents a mix-up attack, in which one issuer's code is sent to another.
         match issuer {
             Some(issuer) if issuer != self.issuer.name => return Err(Failure::Unproven("sent back by another issuer")),
             None if places.authorization_response_iss_parameter_supported => {
@@ -242,7 +239,7 @@ impl Provider for Oidc {
         } else if !takes_header {
             form.extend([("client_id", &*self.client), ("client_secret", &*self.secret.0)]);
         } else {
-            // As forms are written (RFC 6749, section 2.3.1).
+            // The credentials are form-encoded first (RFC 6749, section 2.3.1).
             request = request.basic_auth(escaped(&self.client), Some(escaped(&self.secret.0)));
         }
         let request = request
@@ -262,7 +259,7 @@ impl Provider for Oidc {
     }
 }
 
-/// An address with these after it. What an issuer names may have a query of its own.
+/// Appends query parameters to a URL, which may already have some.
 pub(super) fn with_query(address: &str, query: &[(&str, &str)]) -> Result<String, Failure> {
     if !address.starts_with("https://") && !address.starts_with("http://") {
         return Err(Failure::Provider("an address that is none".into()));
@@ -276,7 +273,7 @@ pub(super) fn form_of(pairs: &[(&str, &str)]) -> String {
     pairs.collect::<Vec<_>>().join("&")
 }
 
-/// All but letters, digits and `-._~` as `%XX`.
+/// Percent-encodes everything but unreserved characters (RFC 3986).
 pub(crate) fn escaped(text: &str) -> String {
     let letter = |byte: u8| match byte {
         b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => char::from(byte).to_string(),

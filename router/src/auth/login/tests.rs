@@ -1,4 +1,4 @@
-//! A provider that lies: whatever it says that isn't so proves nobody. (What a certified one says is in `node/tests/signin.rs`.)
+//! Login against a mock provider that sends invalid responses. `node/tests/signin.rs` tests a certified provider.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use super::{
@@ -36,7 +36,7 @@ use tokio::time;
 
 type Answer = Arc<dyn Fn() -> Response + Send + Sync>;
 
-/// What the provider says next.
+/// The mock's next responses.
 #[derive(Clone)]
 struct Says {
     discovery: Value,
@@ -44,7 +44,7 @@ struct Says {
     token: Answer,
 }
 
-/// A provider on a real socket, and what it was asked last.
+/// A provider on a loopback socket that records its last token request.
 struct Liar {
     url: String,
     says: Arc<Mutex<Says>>,
@@ -55,7 +55,7 @@ fn key(seed: u8) -> Ed25519KeyPair {
     Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap()
 }
 
-/// A token with this header and these claims, signed by `key`, whatever the header says.
+/// Signs a token with `key`, whatever algorithm the header claims.
 fn signed(key: &Ed25519KeyPair, header: &Value, claims: &Value) -> String {
     let part = |value: &Value| URL_SAFE_NO_PAD.encode(value.to_string());
     let body = format!("{}.{}", part(header), part(claims));
@@ -194,7 +194,7 @@ async fn an_honest_provider_proves_somebody_and_is_told_what_it_must_be() {
         ("c0de", &attempt.verifier)
     );
     assert!(!asked.contains_key("client_secret"), "it goes in the header");
-    // Where an issuer doesn't take it there, it goes in the form.
+    // If the issuer does not support Basic authentication, the secret goes in the form.
     liar.says.lock().discovery["token_endpoint_auth_methods_supported"] = json!(["client_secret_post"]);
     liar.oidc().prove(&attempt, "c0de", None).await.unwrap();
     let asked = liar.asked.lock().clone();
@@ -206,7 +206,7 @@ async fn an_honest_provider_proves_somebody_and_is_told_what_it_must_be() {
     assert_ne!(proven.id().unwrap(), other.id().unwrap());
 }
 
-/// What is false | what the provider says.
+/// Invalid token responses, each with its description.
 fn lies(url: &str, attempt: &Attempt) -> Vec<(&'static str, Response)> {
     let head = json!({"alg": "EdDSA", "kid": "one"});
     let with = |name: &str, value: Value| {
@@ -314,7 +314,7 @@ async fn an_issuer_speaks_for_itself_only_and_keeps_what_it_promised() {
     assert!(liar.oidc().ask(&attempt(), None).await.is_err(), "no address");
 }
 
-/// Lets so many seconds go by at once.
+/// Advances the tokio clock.
 async fn later(seconds: u64) {
     time::pause();
     time::advance(Duration::from_secs(seconds)).await;
@@ -352,7 +352,7 @@ async fn an_issuer_without_keys_is_asked_once_in_ten_seconds_and_known_keys_stay
             counted.fetch_add(1, Ordering::Relaxed);
             answer()
         });
-        // The keys are looked for because one is unknown; then because they are old, too.
+        // The first refresh is triggered by an unknown key, the second also by expiry.
         for seconds in [10, 3_600] {
             later(seconds).await;
             for _ in 0..5 {
@@ -381,7 +381,7 @@ async fn naver_has_an_envelope_of_its_own() {
         "Bearer good" => Json(json!({"resultcode": "00", "response": {"id": "n1", "nickname": "안나"}})),
         _ => Json(json!({"resultcode": "024", "message": "Authentication failed"})),
     };
-    // A code is the token that it stands for; errors come with status 200.
+    // The mock returns the code as the access token. Errors have status 200.
     let token = async |Form(form): Form<HashMap<String, String>>| match form["code"].as_str() {
         "bad" => Json(json!({"error": "invalid_request"})),
         code => Json(json!({"access_token": code})),

@@ -1,6 +1,7 @@
-//! The codes that only an edge can know, and what a program does that is told a code, be it one of these or a reason of a shard.
+//! The edge's own error codes, and the retry advice for every code, including the shards' rejection reasons.
 //!
-//! A problem's `type` leads to a page that says it in plain words. They stand here, beside the codes, so that none can be without them.
+//! A problem's `type` links to a page that shows these texts. They are declared with the codes, so that no code can
+//! lack them.
 
 use super::Problem;
 use auction::Reason;
@@ -10,16 +11,16 @@ use utoipa::ToSchema;
 
 macro_rules! codes {
     ($($name:ident = $status:ident, $code:literal, $en:literal, $ko:literal, $means:literal, $then:ident;)*) => {
-        /// Codes that aren't reasons of the shard.
+        /// Error codes that do not come from a shard.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub(crate) enum EdgeCode { $(#[doc = $means] $name,)* }
 
         impl EdgeCode {
             const ALL: &'static [EdgeCode] = &[$(EdgeCode::$name,)*];
             pub(super) const fn status(self) -> StatusCode { match self { $(EdgeCode::$name => StatusCode::$status,)* } }
-            /// code, English, Korean.
+            /// The code and its English and Korean titles.
             pub(super) const fn row(self) -> (&'static str, &'static str, &'static str) { match self { $(EdgeCode::$name => ($code, $en, $ko),)* } }
-            /// What exactly, and what to do then.
+            /// The description for developers and the retry advice.
             const fn meaning(self) -> (&'static str, Then) { match self { $(EdgeCode::$name => ($means, Then::$then),)* } }
         }
     };
@@ -53,13 +54,13 @@ codes! {
 }
 
 impl EdgeCode {
-    /// By the code that a chat gives.
+    /// Parses a chat rejection code.
     pub(crate) fn of_chat(code: &str) -> Option<EdgeCode> {
         let known = [EdgeCode::Slow, EdgeCode::Quiet, EdgeCode::Word];
         known.into_iter().find(|known| known.row().0 == code)
     }
 
-    /// By the code that the media plane gives; `None`: it isn't one of the edge's that it can mean.
+    /// Parses an SFU error code. `None` if the SFU cannot return it.
     pub(crate) fn of_media(code: &str) -> Option<EdgeCode> {
         let known = [
             EdgeCode::TooLarge,
@@ -71,7 +72,7 @@ impl EdgeCode {
     }
 }
 
-/// What a program does that is told a code.
+/// What a client should do after an error.
 #[derive(Clone, Copy)]
 enum Then {
     Again,
@@ -82,7 +83,7 @@ enum Then {
 }
 
 impl Then {
-    /// English, Korean.
+    /// The advice in English and Korean.
     const fn row(self) -> (&'static str, &'static str) {
         match self {
             Then::Again => (
@@ -109,7 +110,7 @@ impl Then {
     }
 }
 
-/// The same for a shard's reasons. Their words stand in their own table.
+/// The advice for a shard's rejection reason.
 const fn then(reason: Reason) -> Then {
     match reason {
         Reason::Rate => Then::Again,
@@ -130,22 +131,22 @@ const fn then(reason: Reason) -> Then {
     }
 }
 
-/// A code that a refusal can have: where its `type` leads.
+/// An error code and its documentation.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ProblemCode {
-    /// Behind `/problems/`.
+    /// The `{code}` in `/problems/{code}`.
     code: &'static str,
-    /// The HTTP status that it mostly comes with.
+    /// The usual HTTP status.
     status: u16,
-    /// What people are told, English.
+    /// The message for users, in English.
     title: &'static str,
-    /// What people are told, Korean.
+    /// The message for users, in Korean.
     ko: &'static str,
-    /// What exactly, for a developer.
+    /// The description for developers.
     means: &'static str,
-    /// What a program does then, English.
+    /// What a client should do next, in English.
     advice: &'static str,
-    /// The same, Korean.
+    /// What a client should do next, in Korean.
     advice_ko: &'static str,
 }
 
@@ -163,7 +164,6 @@ impl ProblemCode {
         }
     }
 
-    /// Each that there is.
     pub(crate) fn all() -> Vec<ProblemCode> {
         let reasons = Reason::ALL.iter().map(|reason| {
             let problem = Problem::reason(*reason);
