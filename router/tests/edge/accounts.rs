@@ -1,4 +1,4 @@
-//! The accounts of the cluster in memory: the real rules, in one shard, on a clock that stands.
+//! In-memory accounts: the real state machine in one shard, with a frozen clock.
 
 use auction::{
     Id,
@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// Somebody signs in: their session is `s`.
+/// A login that creates the session `s`.
 pub(crate) fn sign_in(name: &str) -> Wish {
     Wish::SignIn {
         issuer: "https://id.example".into(),
@@ -23,12 +23,11 @@ pub(crate) fn sign_in(name: &str) -> Wish {
 #[derive(Default)]
 pub(crate) struct Accounts {
     people: Mutex<People>,
-    /// What they were asked.
+    /// Every command received.
     wishes: watch::Sender<Vec<Wish>>,
 }
 
 impl Accounts {
-    /// Has something asked of an account.
     pub(crate) fn ask(&self, person: &Id, wish: Wish) -> Told {
         let ask = Ask {
             person: person.clone(),
@@ -40,13 +39,12 @@ impl Accounts {
         told
     }
 
-    /// Waits until that was asked of some account.
+    /// Waits until some account has received this command.
     pub(crate) async fn is_asked(&self, wish: &Wish) {
         let mut wishes = self.wishes.subscribe();
         wishes.wait_for(|wishes| wishes.contains(wish)).await.unwrap();
     }
 
-    /// How often they were asked anything.
     pub(crate) fn asked_count(&self) -> usize {
         self.wishes.borrow().len()
     }

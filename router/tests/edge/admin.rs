@@ -1,4 +1,4 @@
-//! What operators ask over HTTP, as far as it is the edge's: who may, what is read of a request, how long work is told.
+//! The admin API: authorization, request parsing and progress reporting.
 
 use crate::kit::{Kit, answer, options};
 use auction::Rights;
@@ -27,7 +27,7 @@ fn call(kit: &Kit, method: Method, path: &str) -> RequestBuilder {
     kit.http.request(method, kit.url(&format!("/api/v1/admin/{path}")))
 }
 
-/// Puts an image back.
+/// A restore request.
 fn put(kit: &Kit, query: &str, image: &str) -> RequestBuilder {
     let call = call(kit, Method::POST, &format!("shards/3/restore{query}"));
     let call = call.bearer_auth(token(kit, "olga", Rights::OPERATOR));
@@ -35,7 +35,7 @@ fn put(kit: &Kit, query: &str, image: &str) -> RequestBuilder {
         .body(image.to_owned())
 }
 
-/// The names and data of a stream's events.
+/// The names and data of a response's server-sent events.
 async fn events(request: RequestBuilder) -> Vec<(String, Value)> {
     let text = request
         .header("accept", "text/event-stream")
@@ -61,7 +61,7 @@ async fn events(request: RequestBuilder) -> Vec<(String, Value)> {
 async fn operators_act_and_auditors_look() {
     let kit = open().await;
     let closed = Kit::new().await;
-    // path | method | an auditor may
+    // path | method | allowed for auditors
     let table = [
         ("versions", Method::GET, true),
         ("shards/3/image", Method::GET, false),
@@ -179,7 +179,7 @@ async fn long_work_is_told_at_its_end_or_step_by_step() {
     );
 }
 
-/// Sends an image of unknown length, and no end of it; the status that comes.
+/// Sends an unterminated chunked backup and returns the response status.
 async fn chunked(kit: &Kit, chunks: &str) -> String {
     let mut socket = tokio::net::TcpStream::connect(kit.addr).await.unwrap();
     let olga = token(kit, "olga", Rights::OPERATOR);

@@ -1,5 +1,5 @@
-//! What is malformed, too large, late, foreign or forbidden gets its coded refusal, over HTTP and over the WebSocket, and
-//! nothing else changes.
+//! Malformed, oversized, late and unauthorized input over HTTP and WebSocket gets the right error code and changes
+//! nothing.
 
 use crate::kit::{Guest, Kit, Ws, answer, item};
 use auction::Action;
@@ -14,7 +14,7 @@ struct Scene {
     foreign: Guest,
 }
 
-/// A live auction led by someone at 5,000, one that is over, a draft, and people.
+/// Live auctions (one led at 5,000), a cancelled one, a draft, and users.
 async fn scene() -> Scene {
     let kit = Kit::new().await;
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
@@ -56,7 +56,7 @@ async fn scene() -> Scene {
 }
 
 impl Scene {
-    /// Whom a table means; nobody if empty.
+    /// Looks up a caller by its name in a table. An empty name is anonymous.
     fn who(&self, name: &str) -> Option<&Guest> {
         match name {
             "" => None,
@@ -82,7 +82,7 @@ fn seqs(kit: &Kit) -> Vec<u64> {
         .to_vec()
 }
 
-/// what | auction | who (nobody if empty) | body | status | code
+/// case | auction | caller (anonymous if empty) | body | status | code
 #[rustfmt::skip]
 const HTTP_BIDS: &[(&str, &str, &str, &str, u16, &str)] = &[
     ("malformed", "live", "bidder", "{\"amount\":", 400, "bad_request"),
@@ -200,7 +200,7 @@ fn wrong(key: &str, value: Value) -> Value {
     body
 }
 
-/// what | body | status | code
+/// case | body | status | code
 #[rustfmt::skip]
 fn wrong_definitions() -> Vec<(&'static str, Value, u16, &'static str)> {
     vec![
@@ -281,7 +281,7 @@ async fn bids_over_the_websocket() {
     let mut bidder = s.kit.signed(&s.bidder).await;
     let mut seller = s.kit.signed(&s.seller).await;
     let mut nobody = s.kit.socket().await;
-    // what | who (0 bidder, 1 seller, 2 nobody) | auction | amount | code
+    // case | caller (0 bidder, 1 seller, 2 anonymous) | auction | amount | code
     let table = [
         ("null", 0, "live", json!(null), "invalid"),
         ("text", 0, "live", json!("6000"), "invalid"),
@@ -339,7 +339,7 @@ async fn bids_over_the_websocket() {
     assert_eq!(bidder.bid("live", "mine", 7_000).await["verdict"]["code"], "dup_body");
 }
 
-/// what | frame | code of the problem (none: closed without) | close code (0: stays open)
+/// case | frame | error code, if any | close code (0 stays open)
 type FrameRow = (&'static str, String, Option<&'static str>, u16);
 
 #[rustfmt::skip]
@@ -420,14 +420,14 @@ async fn chat_lines_that_are_none() {
     assert_eq!(texts["items"], json!([]));
 }
 
-/// Frames are thrown together from these.
+/// Fragments for random frames.
 #[rustfmt::skip]
 const PIECES: [&str; 24] = [
     "{", "}", "[", "]", ":", ",", "\"t\"", "\"bid\"", "\"join\"", "\"hello\"", "\"chat\"", "\"ping\"",
     "\"a\"", "\"live\"", "\"id\"", "\"amount\"", "\"offset\"", "\"epoch\"", "1e99", "-0", "18446744073709551616", "null", "\"\\ud800\"", "\u{feff}"
 ];
 
-/// Frames made of pieces of frames: none may end a socket otherwise than by a code of ours, and the edge goes on.
+/// A connection may close only with a documented code, and the edge keeps serving.
 #[tokio::test]
 async fn noise_is_never_more_than_noise() {
     let s = scene().await;
@@ -445,7 +445,7 @@ async fn noise_is_never_more_than_noise() {
             let frame: String = (0..roll(20)).map(|_| PIECES[roll(PIECES.len())]).collect();
             ws.raw(frame).await;
         }
-        // Half made well, so that it gets past the parser.
+        // Valid JSON with random fields, to get past the parser.
         let fields = ["t", "a", "id", "amount", "epoch", "offset", "token", "c", "text"];
         let values = [
             json!("bid"),

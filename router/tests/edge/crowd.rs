@@ -1,4 +1,4 @@
-//! A crowd at the edge: what it is told without anyone being asked, and what it is told when there is no room.
+//! The edge under load: local verdicts, load shedding and viewer counts.
 
 use crate::kit::{Kit, options};
 use auction::{
@@ -58,7 +58,7 @@ async fn a_bid_of_somebody_signed_in_asks_for_its_verdict_and_nothing_else() {
     let mut ws = kit.signed(&ann).await;
     let first = ws.bid("tea", "first", 1_000).await;
     assert_eq!(first["verdict"]["ok"], true, "{first}");
-    // Afterwards, and once, her account is told to remember the auction.
+    // The auction is added to the bidder's index once, asynchronously.
     let (auction, add, drop) = (Id::parse("tea").unwrap(), Ties::BIDS, Ties::default());
     kit.fake.accounts.is_asked(&Wish::Note { auction, add, drop }).await;
     let before = (kit.fake.asked_count(), kit.fake.accounts.asked_count());
@@ -87,7 +87,7 @@ async fn who_finds_no_room_is_told_at_once_when_to_come_back_and_the_rest_is_jud
     let kit = Kit::new().await;
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.live(&seller, "tea").await;
-    // Three edges: eight for each.
+    // Three edges get a credit of eight each.
     kit.fake.drains(24);
     let stalled = kit.fake.stall().await;
     let mut ws = kit.signed(&bidder).await;
@@ -135,7 +135,7 @@ async fn how_many_people_came_is_known_though_redis_has_forgotten_them() {
     assert!(forgets.unwrap().success());
     let mut cat = kit.signed(&kit.member("cat")).await;
     cat.join("tea").await;
-    // By now Redis knows of the last one only.
+    // Redis now knows only the last viewer.
     let came = loop {
         let counts = ann.until(&["counts"]).await;
         if counts["came"] != 2 {

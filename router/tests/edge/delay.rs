@@ -1,4 +1,4 @@
-//! Delay: what a page is told of its picture's capture, and what it may say of it.
+//! The `capture` and `seen` frames, which measure video latency.
 
 use crate::kit::Kit;
 use serde_json::{Value, json};
@@ -39,7 +39,7 @@ async fn samples_are_taken_silently_and_nonsense_is_a_strike() {
         json!({"t": "seen", "legs": {"whole": "long", "else": -1e300}}),
         json!({"t": "seen", "legs": {}}),
     ];
-    // More than are counted.
+    // More than the sample limit.
     for frame in fine.iter().cycle().take(30) {
         ws.send(frame.clone()).await;
     }

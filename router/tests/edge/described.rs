@@ -1,12 +1,12 @@
-//! The WebSocket's description is true: every frame that any of these tests gets is held against it, down to fields that it doesn't
-//! name, and every frame that it names is understood.
+//! Validates the WebSocket schemas. Every server frame in any test must match its schema exactly, and the server must
+//! accept every documented client frame.
 
 use crate::kit::Kit;
 use jsonschema::Validator;
 use serde_json::{Value, json};
 use std::{collections::HashMap, sync::LazyLock};
 
-/// By side. Descriptions let newer edges say more; here each field must be told.
+/// Validators by schema name. Unlike the published schemas, they reject unknown fields.
 static FRAMES: LazyLock<HashMap<&str, Validator>> = LazyLock::new(|| {
     let mut api: Value = serde_json::from_str(&router::openapi()).unwrap();
     close(&mut api["components"]["schemas"]);
@@ -32,7 +32,7 @@ fn close(schema: &mut Value) {
     }
 }
 
-/// Fails unless the frame is as that side's are described.
+/// Panics unless the frame matches the schema.
 pub(crate) fn check(side: &str, frame: &Value) {
     if let Err(why) = FRAMES[side].validate(frame) {
         panic!("{side} isn't as described: {why}\n{frame}");

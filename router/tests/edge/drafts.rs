@@ -1,4 +1,4 @@
-//! What is kept of drafts: who deleted somebody else's, whose auction one repeats, and when one may start.
+//! Drafts: audited deletion, relisting and scheduling.
 
 use crate::kit::{Kit, answer, item, options};
 use archive::{Archive, Journal};
@@ -30,7 +30,7 @@ async fn who_deletes_anothers_draft_is_written_down_though_the_answer_was_lost()
         let request = kit.http.delete(kit.url("/api/v1/auctions/tea")).bearer_auth(&token);
         answer(request.header("idempotency-key", "k")).await.0.as_u16()
     };
-    // It is deleted at once, and nobody says so before the deadline.
+    // The first attempt is applied, but no response arrives before the deadline.
     for n in 0..10 {
         kit.fake.script(Reply::Unknown, n == 0);
     }
@@ -65,12 +65,12 @@ async fn sellers_repeat_no_auction_of_others() {
     let (sue, tom) = (kit.guest("seller").await, kit.guest("seller").await);
     kit.live(&sue, "tea").await;
     kit.draft(&tom, "pot").await;
-    // who | which one they say that it repeats | they may
+    // seller | relisted auction | allowed
     let table = [
         (&sue, "tea", true),
         (&tom, "tea", false),
         (&sue, "pot", false),
-        // Nobody knows whose it was.
+        // An unknown auction has no owner to check.
         (&tom, "none", true),
     ];
     for (n, (who, of, may)) in table.into_iter().enumerate() {

@@ -1,4 +1,4 @@
-//! What somebody takes along: all of it, however long its lists are, or an answer that breaks off.
+//! An account export is either complete or aborted.
 
 use crate::{
     kit::{Kit, options},
@@ -65,7 +65,7 @@ async fn an_account_s_export_leaves_nothing_out() {
     let last = &all["bids"][299];
     assert_eq!((&last["seq"], &last["amount"]), (&json!(600), &json!(60_800)));
 
-    // What can't be read right now isn't left out.
+    // An unreadable auction aborts the export.
     kit.fake.unread(Some("tea"));
     let asked = kit.http.get(kit.url("/api/v1/me/export")).bearer_auth(&ann.token);
     let answer = asked.send().await.unwrap();
@@ -73,7 +73,7 @@ async fn an_account_s_export_leaves_nothing_out() {
     assert!(answer.bytes().await.is_err());
 }
 
-/// Each node keeps notes for itself, and has one of an order that was Ann's. Where one is `away` it gives no answer.
+/// Per-node archives that each hold one of Ann's orders. The node `away` is unreachable.
 struct Apart {
     away: Option<u64>,
 }
@@ -100,7 +100,7 @@ impl Chats for Apart {
         if list != "orders/m-ann" {
             return Ok(Vec::new());
         }
-        // The third was offered to somebody else since.
+        // The third order has since been offered to another bidder.
         let to = if node.0 == 3 { "m-eve" } else { "m-ann" };
         let sold = json!({
             "auction": format!("lot{}", node.0), "title": "A teapot", "seller": "sue", "to": to, "amount": 1_000, "currency": "KRW",
@@ -118,7 +118,7 @@ impl Chats for Apart {
 
 #[tokio::test]
 async fn an_export_has_what_is_one_s_own_at_all_nodes_or_breaks_off() {
-    // who gives no answer | the orders in the export
+    // unreachable node | exported orders
     for (away, orders) in [(None, Some(json!(["lot2", "lot1"]))), (Some(2), None)] {
         let home = tempfile::tempdir().unwrap();
         let archive = Some(Archive::embedded(home.path()).unwrap());

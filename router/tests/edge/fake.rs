@@ -1,5 +1,5 @@
-//! A cluster in memory: three nodes, one of them leads, the real `auction::Shard` judges. Time moves only when a test moves
-//! it. Faults are said, not dealt: a node is down, a reply is scripted, a feed is cut.
+//! An in-memory cluster of three nodes around a real `auction::Shard`. Tests advance its clock and inject faults
+//! explicitly: a node down, a scripted reply, a cut feed.
 
 pub(crate) mod pictures;
 mod streams;
@@ -40,36 +40,35 @@ struct Inner {
     orders: Orders,
     now: Stamp,
     leader: u64,
-    /// What `Shards::leader` says, if not the truth.
+    /// Overrides the leader that `Shards::leader` reports.
     rumour: Option<u64>,
     down: BTreeSet<u64>,
     epoch: u64,
-    /// Replies given instead of the judge's; `true`: after judging (the answer was lost).
+    /// Replies to return instead of verdicts. `true` applies the command first, as if the response were lost.
     scripted: VecDeque<(Reply, bool)>,
     asked: Vec<(u64, Option<Id>)>,
-    /// What those commands said of when they were first sent.
+    /// The `first_sent` of each command received.
     sent: Vec<Option<u64>>,
     followers: BTreeMap<AuctionId, Vec<(u64, mpsc::UnboundedSender<FeedItem>)>>,
-    /// Followers of these nodes hear nothing, though their streams stay open.
+    /// Feeds from these nodes stay open but deliver nothing.
     mute: BTreeSet<u64>,
     held: bool,
     chat_epoch: u64,
     stopped: Vec<u64>,
-    /// This edge's node has a replica that can be asked without a wait.
+    /// The edge's node has a local replica.
     replica_here: bool,
-    /// What the leader says that it drains.
+    /// The leader's admission credit.
     drains: Option<u32>,
-    /// Auctions that no replica gives.
+    /// Auctions that no replica can read.
     unread: BTreeSet<AuctionId>,
-    /// How far a node's replica is.
+    /// The last event that each lagging replica has.
     lags: BTreeMap<u64, u64>,
-    /// The newest version that replicas were asked for, as far as there is one.
+    /// The highest version requested from any replica.
     newest_asked: u64,
-    /// Auctions as they were when a node heard the last of them.
+    /// Stale views held by partitioned nodes.
     old: BTreeMap<(u64, AuctionId), AuctionView>,
 }
 
-/// The cluster.
 #[derive(Clone)]
 pub(crate) struct Fake {
     inner: Arc<Mutex<Inner>>,
@@ -77,9 +76,9 @@ pub(crate) struct Fake {
     clock_news: watch::Sender<u64>,
     hall: Hall,
     slow: Arc<tokio::sync::Mutex<()>>,
-    /// After which auction it was asked for those that are over, each time.
+    /// The cursor of each request for closed auctions.
     over_asked: watch::Sender<Vec<Option<AuctionId>>>,
-    /// What is over after this one isn't said.
+    /// Requests for closed auctions with this cursor block.
     over_held: watch::Sender<Option<AuctionId>>,
     pub(crate) accounts: Arc<Accounts>,
     pub(crate) goods: Arc<pictures::Pictures>,
@@ -134,7 +133,7 @@ impl Fake {
         }
     }
 
-    // ---- what tests do to it
+    // Test controls.
 
     pub(crate) fn script(&self, reply: Reply, after_judging: bool) {
         self.inner.lock().scripted.push_back((reply, after_judging));
@@ -164,27 +163,27 @@ impl Fake {
         self.inner.lock().drains = Some(commands);
     }
 
-    /// Nothing is answered until the guard is dropped.
+    /// Blocks all commands until the guard is dropped.
     pub(crate) async fn stall(&self) -> tokio::sync::OwnedMutexGuard<()> {
         self.slow.clone().lock_owned().await
     }
 
-    /// No replica gives this auction (`None`: all are given again).
+    /// Makes an auction unreadable. `None` restores it.
     pub(crate) fn unread(&self, auction: Option<&str>) {
         self.inner.lock().unread = auction.map(id).into_iter().collect();
     }
 
-    /// This node's replica has got no further than this event of each auction.
+    /// Limits a node's replica to events up to `upto`.
     pub(crate) fn lags(&self, node: u64, upto: u64) {
         self.inner.lock().lags.insert(node, upto);
     }
 
-    /// The newest version that was ever asked of a replica. (A real one waits for it.)
+    /// The highest version requested from a replica. A real replica would wait for it.
     pub(crate) fn newest_asked(&self) -> u64 {
         self.inner.lock().newest_asked
     }
 
-    /// This node's replica hears no more, and has an auction as it is now.
+    /// Partitions a node, which keeps the auction's current view.
     pub(crate) fn stands(&self, node: u64, auction: &str) {
         let mut inner = self.inner.lock();
         let view = inner.shard.view(&id(auction)).unwrap();
@@ -192,30 +191,30 @@ impl Fake {
         inner.mute.insert(node);
     }
 
-    /// Whoever asks what is over after this auction waits, until another is held or none.
+    /// Blocks requests for closed auctions with this cursor, until the next call.
     pub(crate) fn hold_over(&self, after: Option<&str>) {
         self.over_held.send_replace(after.map(id));
     }
 
-    /// Waits until it was asked what is over after this auction.
+    /// Waits for a request for closed auctions with this cursor.
     pub(crate) async fn over_is_asked(&self, after: &str) {
         let after = Some(id(after));
         let mut asked = self.over_asked.subscribe();
         asked.wait_for(|asked| asked.contains(&after)).await.unwrap();
     }
 
-    /// How often it was asked, of whichever shard.
+    /// Counts those requests across all shards.
     pub(crate) fn over_asked(&self, after: &str) -> usize {
         let after = Some(id(after));
         self.over_asked.borrow().iter().filter(|asked| **asked == after).count()
     }
 
-    /// Commands that were asked of shards so far.
+    /// Number of commands received.
     pub(crate) fn asked_count(&self) -> usize {
         self.inner.lock().asked.len()
     }
 
-    /// The node knows no map yet (true), or has it (false).
+    /// Removes or restores the cluster map.
     pub(crate) fn mapless(&self, mapless: bool) {
         let shards = if mapless { 0 } else { 2 };
         self.map.send_modify(|map| {
@@ -226,7 +225,7 @@ impl Fake {
         });
     }
 
-    /// There are so many shards from now on, and this edge's node has none of them.
+    /// Switches to a map with this many shards, none of them on the edge's node.
     pub(crate) fn elsewhere(&self, shards: u32) {
         self.map.send_replace(Arc::new(map::elsewhere(shards)));
     }
@@ -244,7 +243,7 @@ impl Fake {
         self.clock_news.send_modify(|n| *n += 1);
     }
 
-    /// A restore: the same auctions, another epoch; every feed ends.
+    /// Simulates a restore: starts a new epoch and ends every feed.
     pub(crate) fn restore(&self) {
         let mut inner = self.inner.lock();
         inner.epoch += 1;
@@ -274,7 +273,7 @@ impl Fake {
         self.inner.lock().asked.iter().map(|(n, _)| *n).collect()
     }
 
-    /// What the commands that were asked of shards said of when they were first sent.
+    /// The `first_sent` of each command received.
     pub(crate) fn sent(&self) -> Vec<Option<u64>> {
         self.inner.lock().sent.clone()
     }
@@ -283,19 +282,18 @@ impl Fake {
         self.inner.lock().stopped.clone()
     }
 
-    /// What the clock reads.
     pub(crate) fn now(&self) -> u64 {
         self.inner.lock().now.0
     }
 
-    /// Moves the clock: what is due happens.
+    /// Advances the clock and fires due timers.
     pub(crate) fn advance(&self, ms: u64) {
         let mut inner = self.inner.lock();
         inner.now = inner.now.plus(ms);
         inner.apply(Vec::new());
     }
 
-    /// A command as from nowhere (a bot on another edge).
+    /// Applies a command directly, as if it came through another edge.
     pub(crate) fn act(&self, auction: &str, who: &str, action: Action) -> auction::Verdict {
         let mut inner = self.inner.lock();
         let rights = Rights::BIDDER
@@ -393,7 +391,7 @@ impl Shards for Fake {
     }
 
     async fn submit(&self, node: NodeId, _: ShardId, _: u64, command: Command) -> Reply {
-        // Whoever wants to see what waits behind this holds it here.
+        // `stall` holds this lock to block commands.
         let _slow = self.slow.clone().lock_owned().await;
         let mut inner = self.inner.lock();
         inner.asked.push((node.0, command.id.clone()));
@@ -402,7 +400,7 @@ impl Shards for Fake {
             return Reply::Unknown;
         }
         if let Some((reply, after)) = inner.scripted.pop_front() {
-            // Whatever it was, it took its time.
+            // A scripted reply takes time too.
             inner.now = inner.now.plus(1);
             if after {
                 inner.judge(command);
@@ -667,7 +665,7 @@ impl Admin for Fake {
         })
     }
 
-    /// Tells what it was asked for; without a reason it refuses.
+    /// Echoes the request, and rejects it without `force`.
     fn found(&self, ask: AdminFounding) -> BoxStream<'static, AdminStep> {
         let image = ask
             .image

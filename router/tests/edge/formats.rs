@@ -1,4 +1,4 @@
-//! Pictures in two formats: who gets which, and for how long a cache may believe that it has one.
+//! AVIF and WebP negotiation, and cache validation of item images.
 
 use crate::{
     fake::pictures::NOW_MS,
@@ -15,7 +15,7 @@ use router::Ports;
 use serde_json::json;
 use std::sync::Arc;
 
-/// What comes for a path: status and type, and whether it may be kept for ever.
+/// Returns the status, the content type and whether the response is immutable.
 async fn got(kit: &Kit, path: &str, accept: &str) -> (u16, String, bool) {
     let asked = kit.http.get(kit.url(&format!("/goods/tea/{path}")));
     let answer = asked.header("accept", accept).send().await.unwrap();
@@ -48,7 +48,7 @@ async fn avif_comes_once_it_is_there_and_webp_until_then() {
     kit.fake.goods.ask(ready, |_| None).unwrap();
     let both = "image/avif,image/webp,*/*;q=0.8";
     let (avif, webp) = ("image/avif", "image/webp");
-    // there by now | asked for | taken | what comes, and whether for ever
+    // file added | path | Accept | status, content type, immutable
     for (there, path, accept, told) in [
         ("w320.webp", "photo/w320.webp", both, (200, webp, true)),
         ("w320.webp", "photo/w320.avif", both, (200, webp, false)),
@@ -78,7 +78,7 @@ async fn a_picture_that_was_taken_away_is_good_to_no_cache() {
     let store = Store::new(Arc::new(InMemory::new()), Path::default(), None, true);
     let goods = Some(store.clone());
     let kit = Kit::wired(options(), |ports| Ports { goods, ..ports }).await;
-    // Status and tag, for whoever has one.
+    // Returns the status and ETag of a conditional request.
     let look = async |file: &str, tag: &str| {
         let asked = kit.http.get(kit.url(&format!("/goods/tea/photo/{file}")));
         let told = asked.header("if-none-match", tag).send().await.unwrap();
@@ -86,7 +86,7 @@ async fn a_picture_that_was_taken_away_is_good_to_no_cache() {
         (told.status().as_u16(), tag)
     };
     let pixels = Bytes::from_static(b"pixels");
-    // The second stands for what isn't there as AVIF.
+    // The AVIF request is served by the WebP fallback.
     for file in ["w320.webp", "w320.avif"] {
         store.put("tea", "photo", "w320.webp", pixels.clone()).await.unwrap();
         let (status, tag) = look(file, "").await;

@@ -1,4 +1,4 @@
-//! Handles: one has one owner, whatever was left half done.
+//! A handle has one owner, even after an interrupted claim.
 
 use crate::kit::{Guest, Kit};
 use auction::{
@@ -17,7 +17,6 @@ async fn take(kit: &Kit, who: &Guest, handle: Value) -> (u16, Value) {
     )
 }
 
-/// Who has a handle.
 async fn owner(kit: &Kit, handle: &str) -> Value {
     kit.get(&format!("/api/v1/handles/{handle}")).await.1["id"].clone()
 }
@@ -38,12 +37,12 @@ async fn a_handle_is_one_persons() {
     assert_eq!(take(&kit, &ann, json!("tea_bowl")).await, (200, json!("tea_bowl")));
     assert_eq!(take(&kit, &eve, json!("tea_bowl")).await, taken);
     assert_eq!(owner(&kit, "tea_bowl").await, json!("m-ann"));
-    // Another one lets go of it.
+    // Claiming another handle releases the first.
     assert_eq!(take(&kit, &ann, json!("teapot")).await, (200, json!("teapot")));
     assert_eq!(owner(&kit, "tea_bowl").await, Value::Null);
     assert_eq!(take(&kit, &eve, json!("tea_bowl")).await, (200, json!("tea_bowl")));
     assert_eq!(take(&kit, &eve, Value::Null).await, (200, Value::Null));
-    // So does an account that ends.
+    // So does deleting the account.
     assert_eq!(
         kit.call(Method::DELETE, "/api/v1/me", Some(&ann), json!({})).await.0,
         204

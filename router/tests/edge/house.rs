@@ -1,4 +1,4 @@
-//! Who keeps order in a chat: what they are told, and nobody else.
+//! Only moderators see the list of muted users.
 
 use crate::kit::{Kit, options};
 use async_trait::async_trait;
@@ -20,10 +20,10 @@ use router::{
 use serde_json::{Value, json};
 use std::sync::{Arc, OnceLock};
 
-/// A time that is still to come, unix ms.
+/// A Unix time in the future.
 const LATER_MS: u64 = 1 << 42;
 
-/// A chat in which nobody says anything, with the real rules.
+/// A chat without messages, backed by the real moderation state machine.
 #[derive(Default)]
 struct Quiet {
     seller: OnceLock<Id>,
@@ -79,7 +79,7 @@ async fn who_keeps_order_sees_who_is_silenced_and_lets_them_speak() {
     kit.live(&seller, "tea").await;
     let path = "/api/v1/auctions/tea/chat/orders";
     let eve = json!([{"who": "eve", "until_ms": LATER_MS + 600_000}]);
-    // said at | of whom | minutes | who is silenced then
+    // time | user | minutes | muted users afterwards
     for (now_ms, who, minutes, silenced) in [
         (LATER_MS, "eve", 10, &eve),
         (0, "bob-long-ago", 10, &eve),

@@ -1,4 +1,4 @@
-//! Each row of the protocol's HTTP table, once the way it should go, and who may not.
+//! The success path and the authorization of each HTTP endpoint.
 
 use crate::kit::{Kit, answer, item, options};
 use auction::Rights;
@@ -59,7 +59,7 @@ async fn an_auction_from_draft_to_sold() {
     let (_, events) = kit.get("/api/v1/auctions/tea/events?after=1&limit=2").await;
     assert_eq!(events["items"].as_array().unwrap().len(), 2);
     assert_eq!((&events["items"][0]["seq"], &events["next"]), (&json!(2), &json!(3)));
-    // What has happened is told whole, though the nearest replica hasn't heard of the end yet.
+    // The event list is complete even though the nearest replica lags.
     kit.fake.lags(1, 5);
     let (_, all) = kit.get("/api/v1/auctions/tea/events").await;
     let types: Vec<_> = all["items"]
@@ -196,7 +196,7 @@ async fn lists_come_in_pages_and_keep_drafts_to_their_seller() {
     }
 }
 
-/// What is over comes page by page, by id; a page that is full says whether there is more.
+/// Closed auctions are paged by id, and a full page reports whether more follow.
 #[tokio::test]
 async fn what_is_over_is_listed_a_page_at_a_time() {
     let kit = Kit::with(Options {
@@ -244,7 +244,7 @@ async fn what_is_over_is_listed_a_page_at_a_time() {
     assert_eq!((ids(&page).len(), &page["next"]), (0, &Value::Null));
 }
 
-/// Auctions over0, over1, ... of one seller, all cancelled.
+/// Creates and cancels the auctions over0, over1 and so on.
 async fn over(kit: &Kit, many: usize) {
     let seller = kit.guest("seller").await;
     for n in 0..many {
@@ -255,7 +255,7 @@ async fn over(kit: &Kit, many: usize) {
     }
 }
 
-/// What can't be read is left out of its page, which names its shard; the pages after it are there.
+/// A page omits an unreadable auction and names its shard, and later pages still follow.
 #[tokio::test]
 async fn a_list_goes_on_after_what_could_not_be_read() {
     let kit = Kit::with(Options {
@@ -264,7 +264,7 @@ async fn a_list_goes_on_after_what_could_not_be_read() {
     })
     .await;
     over(&kit, 5).await;
-    // not read | limit | pages; `?`: a shard is missing
+    // unreadable | limit | pages, where `?` marks a missing shard
     let table = [
         (None, 2, vec!["over0 over1", "over2 over3", "over4"]),
         (Some("over0"), 2, vec!["over1 ?", "over2 over3", "over4"]),
@@ -290,7 +290,7 @@ async fn a_list_goes_on_after_what_could_not_be_read() {
     }
 }
 
-/// Whoever wants a page that is slow to come waits for it, together with all who want the same; nobody else does.
+/// Only requests for the same page wait for a slow one.
 #[tokio::test]
 async fn a_page_that_is_slow_holds_up_no_other() {
     let hour = 3_600_000;
@@ -314,7 +314,7 @@ async fn a_page_that_is_slow_holds_up_no_other() {
         .map(|_| tokio::spawn(answer(kit.http.get(slow.clone()))))
         .collect();
     kit.fake.over_is_asked("over0").await;
-    // another cursor, then a page that is known already
+    // A different cursor, then a cached page.
     for (wish, want) in [
         (format!("limit=1&cursor={after1}"), "over2"),
         ("limit=1".into(), "over0"),
@@ -653,9 +653,9 @@ async fn a_client_that_dribbles_its_request_is_let_go() {
     let head = "GET / HTTP/1.1\r\nhost: x\r\n";
     let body =
         "POST /api/v1/auth/guest HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\ncontent-length: 99\r\n\r\n{";
-    // The head that never ends, the body that never does, and a second request that never comes.
+    // Unfinished headers, an unfinished body, and a second request that never comes.
     let gateway = ["HTTP/1.1 504", "HTTP/1.1 504"];
-    // And whoever says nothing at all, or only that a lot is to come (then HTTP/2 says what it can do).
+    // Also clients that send nothing, or only the HTTP/2 preface, which gets a SETTINGS frame.
     let silent = [("", ["", ""]), ("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", ["\0\0", "\0\0"])];
     for (sent, answers) in silent
         .into_iter()

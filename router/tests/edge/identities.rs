@@ -1,4 +1,4 @@
-//! Other ways to sign in: none is a way back to what operators have taken away.
+//! Unlinking an identity cannot be used to evade a ban or a restriction.
 
 use crate::kit::Kit;
 use auction::{
@@ -13,7 +13,7 @@ async fn an_identity_stays_with_whom_something_was_taken_from() {
     let grant = |rights| Wish::Grant { rights };
     let bidder = Rights::BIDDER;
     let reason = Some("shill bids".to_owned());
-    // what operators say of her | what she is told who takes the identity away
+    // operator's action | status of the unlink request
     for (word, status) in [
         (Wish::Look, 200),
         (grant(bidder.and(Rights::SELLER)), 200),
@@ -39,7 +39,7 @@ async fn an_identity_stays_with_whom_something_was_taken_from() {
         let path = "/api/v1/me/identities/m-ann2";
         let (got, told) = kit.call(Method::DELETE, path, Some(&ann), json!({})).await;
         assert_eq!(got.as_u16(), status, "{word:?}: {told}");
-        // Nor does it help to close the account.
+        // Deleting the account does not evade it either.
         let (got, told) = kit.call(Method::DELETE, "/api/v1/me", Some(&ann), json!({})).await;
         assert_eq!(got.as_u16(), 204, "{word:?}: {told}");
         let other = kit.fake.accounts.ask(&other, Wish::Look);

@@ -1,4 +1,4 @@
-//! What the tests share: an edge that serves on a free port, people with tokens, a socket that waits for frames.
+//! The test harness: an edge on a free port, users with tokens, and a WebSocket client.
 
 use crate::{accounts::sign_in, fake::Fake, recordings::Tapes};
 use auction::{Id, Rights};
@@ -20,7 +20,7 @@ pub(crate) struct Kit {
     pub(crate) http: reqwest::Client,
 }
 
-/// Limits out of the way, so that tables are about what they say.
+/// Options with rate limits high enough not to interfere.
 pub(crate) fn options() -> Options {
     Options {
         token_secret: Secret::of(b"test"),
@@ -42,12 +42,12 @@ impl Kit {
         Kit::paying(options, Arc::new(router::payments::Fake)).await
     }
 
-    /// With a payment provider of the test's own.
+    /// Uses a custom payment provider.
     pub(crate) async fn paying(options: Options, payments: Arc<dyn Payments>) -> Kit {
         Kit::wired(options, |ports| Ports { payments, ..ports }).await
     }
 
-    /// Wired to something of the test's own.
+    /// Uses custom ports.
     pub(crate) async fn wired(options: Options, wire: impl FnOnce(Ports) -> Ports) -> Kit {
         let fake = Fake::new();
         let port = Arc::new(fake.clone());
@@ -101,7 +101,7 @@ impl Kit {
         }
     }
 
-    /// Somebody with an account, signed in.
+    /// Registers a user and issues a token.
     pub(crate) fn member(&self, name: &str) -> Guest {
         let id = Id::parse(&format!("m-{name}")).unwrap();
         self.fake.accounts.ask(&id, sign_in(name)).unwrap();
@@ -116,7 +116,7 @@ impl Kit {
         }
     }
 
-    /// A call with a JSON body, and its JSON answer.
+    /// Sends a JSON request and parses the response.
     pub(crate) async fn call(
         &self,
         method: Method,
@@ -174,7 +174,7 @@ impl Kit {
         ws
     }
 
-    /// A socket that is signed in.
+    /// An authenticated WebSocket.
     pub(crate) async fn signed(&self, who: &Guest) -> Ws {
         let mut ws = self.socket().await;
         ws.send(json!({"t": "hello", "token": who.token})).await;
@@ -183,7 +183,7 @@ impl Kit {
     }
 }
 
-/// An auction as a seller writes it.
+/// The body of a create request.
 pub(crate) fn item(id: &str) -> Value {
     json!({
         "id": id, "title": "A teapot", "currency": "KRW", "start_price": 1_000, "increments": [[0, 100]],
@@ -199,13 +199,13 @@ pub(crate) async fn answer(request: reqwest::RequestBuilder) -> (StatusCode, Val
     (status, serde_json::from_str(&text).unwrap_or(Value::String(text)))
 }
 
-/// Someone with a token.
+/// A user with a token.
 pub(crate) struct Guest {
     pub(crate) token: String,
     pub(crate) id: String,
 }
 
-/// A client's socket. Waiting is bounded: a frame that doesn't come fails the test.
+/// A WebSocket client. A frame that does not arrive in time fails the test.
 pub(crate) struct Ws {
     pub(crate) stream: WebSocketStream<MaybeTlsStream<TcpStream>>,
 }
@@ -264,7 +264,7 @@ impl Ws {
         self.until(&["verdict"]).await
     }
 
-    /// Joins and gives back the first frame about it.
+    /// Joins an auction and returns the response frame.
     pub(crate) async fn join(&mut self, auction: &str) -> Value {
         self.send(json!({"t": "join", "a": auction})).await;
         self.until(&["snap", "resumed", "problem"]).await

@@ -1,5 +1,4 @@
-//! What HTTP has for clients with manners, and what it keeps others from: versions that are named, limits told
-//! beforehand, cookies, origins, heads without an end.
+//! HTTP semantics: conditional requests, tus, rate limit headers, cookies, origins and header limits.
 
 use crate::kit::{Kit, answer, item, options};
 use axum::{Json, Router};
@@ -21,14 +20,14 @@ async fn who_edits_an_old_version_is_told() {
     let seller = kit.guest("seller").await;
     kit.draft(&seller, "tea").await;
     let url = kit.url("/api/v1/auctions/tea");
-    // (status, the newest tag) for whoever knows this one
+    // Returns the status and current ETag of a conditional GET.
     let look = async |known: &str| {
         let request = kit.http.get(&url).bearer_auth(&seller.token);
         let told = request.header("if-none-match", known).send().await.unwrap();
         let tag = told.headers()["etag"].to_str().unwrap().to_owned();
         (told.status().as_u16(), tag)
     };
-    // (status, code) for whoever saw this one
+    // Returns the status and error code of a conditional edit.
     let edit = async |seen: Option<&str>, title: &str| {
         let mut body = item("tea");
         body["title"] = json!(title);
@@ -52,7 +51,7 @@ async fn who_edits_an_old_version_is_told() {
     assert_eq!(kit.fake.view("tea").unwrap().version, 2);
 }
 
-/// It is an address of the page, which finds the code's words in the list.
+/// The `type` is a page of the web app, which looks the code up in the catalog.
 #[tokio::test]
 async fn a_problems_type_leads_to_what_its_code_means() {
     let kit = Kit::new().await;
@@ -86,7 +85,7 @@ async fn a_draft_is_deleted_and_leaves_every_list() {
             page["items"].as_array().unwrap().len()
         };
         assert_eq!(listed().await, 1);
-        // auction | who | the version that they saw | status | code
+        // auction | caller | If-Match | status | code
         for (id, who, seen, status, code) in [
             ("tea", &other, "*", 403, "auth"),
             ("pot", &seller, "*", 409, "wrong_phase"),
@@ -145,7 +144,7 @@ async fn an_upload_is_told_of_as_tus_has_it_whichever_methods_get_through() {
     let begun = begun.header("upload-length", 9).header("upload-metadata", SAID);
     let begun = begun.bearer_auth(&seller.token).send().await.unwrap();
     let url = kit.url(begun.headers()["location"].to_str().unwrap());
-    // method | what it stands for | from where on three bytes come | status | how much is there
+    // method | override | offset of a three-byte body | status | resulting offset
     let table = [
         ("PATCH", "", 0, 204, "3"),
         ("POST", "PATCH", 3, 204, "6"),
@@ -205,7 +204,7 @@ async fn everybody_is_told_why_an_auction_was_called_off() {
             (&json!("cancelled"), &told)
         );
     }
-    // And what it was, wherever it is put up again.
+    // A relisted auction names the original.
     let mut again = item("tea-2");
     again["again_of"] = json!("tea");
     let (_, shown) = kit.call(Method::POST, "/api/v1/auctions", Some(&seller), again).await;
@@ -222,7 +221,7 @@ async fn who_is_limited_hears_what_is_left() {
     })
     .await;
     let ann = kit.member("ann");
-    // path | policy | what is left after the call
+    // path | policy | remaining quota
     let table = [
         ("auth/guest", "\"guest\";q=2;w=60", "\"guest\";r=1"),
         ("auth/guest", "\"guest\";q=2;w=60", "\"guest\";r=0"),
@@ -242,13 +241,13 @@ async fn who_is_limited_hears_what_is_left() {
     }
 }
 
-/// A provider's answer to whatever it is asked: it knows everybody.
+/// A provider response that authenticates any request.
 async fn vouch() -> Json<Value> {
     let all = json!({"access_token": "t", "resultcode": "00", "response": {"id": "ann"}});
     Json(all)
 }
 
-/// The cookies that an answer sets: `name=value`, and what else is said of each.
+/// The cookies that a response sets, as `name=value` and attributes.
 fn cookies(answer: &Response) -> Vec<(String, String)> {
     let lines = answer.headers().get_all("set-cookie").iter();
     let parts = lines.map(|line| line.to_str().unwrap().split_once("; ").unwrap());
@@ -261,7 +260,7 @@ async fn cookies_of_a_sign_in_go_no_further_than_they_must() {
     let naver = format!("http://{}", listener.local_addr().unwrap());
     let app: Router = Router::new().fallback(vouch);
     tokio::spawn(async move { axum::serve(listener, app).await });
-    // where people reach the cluster | what its cookies say last
+    // public URL | last cookie attribute
     for (public_url, secure) in [("https://rush.example", "; Secure"), ("http://rush.example", "")] {
         let provider = ProviderOptions {
             id: "naver".into(),
@@ -293,7 +292,7 @@ async fn cookies_of_a_sign_in_go_no_further_than_they_must() {
         let set = cookies(&done);
         assert_eq!(set.len(), 2, "{:?}", done.headers()["location"]);
         assert_eq!(set[0], ("rushroom-signin=".into(), narrow(0)));
-        // The page itself reads this one, and it opens nothing.
+        // Scripts must read this cookie, and it is not a credential.
         assert!(set[1].0.starts_with("rushroom-arrived="), "{set:?}");
         assert_eq!(set[1].1, format!("Path=/; Max-Age=60; SameSite=Lax{secure}"));
     }
@@ -311,7 +310,7 @@ async fn pages_of_other_origins_open_no_socket() {
         (None, 101),
         (Some("https://shop.example"), 101),
         (Some("http://10.0.0.2:8080"), 101),    // another node's page
-        (Some("https://auction.example"), 101), // as the request's own host says, whatever stands before the nodes
+        (Some("https://auction.example"), 101), // the request's own host
         (Some("http://localhost:5173"), 101),
         (Some("http://[::1]"), 101),
         (Some("http://localhost.evil.example"), 403),

@@ -1,4 +1,4 @@
-//! The map of the cluster in memory: three nodes, each of which has everything.
+//! Cluster maps for the fake: three nodes that replicate every shard.
 
 use placement::{ClusterMap, Node, NodeId, Placement, ReplicaId, ShardId};
 
@@ -33,7 +33,7 @@ pub(crate) fn three_nodes() -> ClusterMap {
     }
 }
 
-/// The same nodes with so many shards, of which the first has none.
+/// The same nodes with `shards` shards, none of them on node 1.
 pub(crate) fn elsewhere(shards: u32) -> ClusterMap {
     let replicas = [2, 3].map(|n| (NodeId(n), ReplicaId(n))).to_vec();
     let placement = |shard| {

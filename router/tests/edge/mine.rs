@@ -1,4 +1,4 @@
-//! One's own lists.
+//! Pagination of a user's own auctions.
 
 use crate::kit::Kit;
 use reqwest::Method;
@@ -13,7 +13,7 @@ async fn ones_own_list_goes_on_though_its_last_auction_has_left_it() {
         let (status, told) = kit.call(Method::PUT, &path, Some(&ann), watch).await;
         assert_eq!(status, 204, "{told}");
     };
-    // Watched at one moment: then they are in order of their names, the last first.
+    // Entries with the same time sort by id, descending.
     for id in ["cup", "jar", "pot"] {
         kit.live(&seller, id).await;
         watch(id, true).await;

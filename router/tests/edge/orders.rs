@@ -1,4 +1,4 @@
-//! After the hammer, with payment providers that fail halfway or take their time: nobody pays or is paid twice, and nothing is sold twice.
+//! Orders with failing or slow payment providers: no payment, payout or sale happens twice.
 
 use crate::kit::{Guest, Kit, options};
 use async_trait::async_trait;
@@ -21,7 +21,7 @@ use std::{
 use testkit::timing;
 use tokio::sync::Notify;
 
-/// Where a buyer's money is.
+/// The state of a buyer's payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Money {
     Held,
@@ -29,12 +29,12 @@ enum Money {
     GivenBack,
 }
 
-/// Gives no answer the first time that something is asked of it.
+/// A provider that fails the first attempt of each operation.
 #[derive(Default)]
 struct Moody {
-    /// Whether it was done nevertheless.
+    /// Whether the failed attempt still takes effect.
     does: bool,
-    /// Meanwhile it does nothing, and answers nobody.
+    /// While set, every call fails without effect.
     is_away: AtomicBool,
     asked: Mutex<BTreeSet<String>>,
     holds: Mutex<BTreeMap<String, Money>>,
@@ -76,7 +76,7 @@ impl Payments for Moody {
     }
 }
 
-/// Takes a step of the order of `lot`: the status, and the stage or why not.
+/// Advances the order of `lot`. Returns the status, and the stage or error code.
 async fn step(kit: &Kit, who: &Guest, wanted: Value) -> (u16, Value) {
     let path = "/api/v1/auctions/lot/order";
     let (status, order) = kit.call(Method::POST, path, Some(who), wanted).await;
@@ -84,7 +84,7 @@ async fn step(kit: &Kit, who: &Guest, wanted: Value) -> (u16, Value) {
     (status.as_u16(), told.unwrap())
 }
 
-/// A seller, and two who bid: the second won.
+/// A sold auction with its seller, the runner-up and the winner.
 async fn sold(does: bool, options: Options) -> (Arc<Moody>, Kit, [Guest; 3]) {
     let provider = Arc::new(Moody {
         does,
@@ -109,7 +109,7 @@ async fn check(does: bool) {
     for (who, asked, status, told) in [
         (&bob, "pay", 503, "unavailable"),
         (&bob, "pay", 200, "held"),
-        // The money isn't back yet when the item is offered to the next: it goes back first.
+        // The refund is still pending at the next offer, which completes it first.
         (&seller, "release", 503, "unavailable"),
         (&seller, "offer", 200, "open"),
         (&ann, "pay", 503, "unavailable"),
@@ -143,7 +143,7 @@ async fn nobody_is_forgotten_where_a_provider_does_nothing_at_first() {
 async fn money_goes_back_of_which_no_order_heard() {
     let (provider, kit, [seller, ann, bob]) = sold(true, options()).await;
     for (who, asked, status, told) in [
-        // Held, but for all that anybody knows it isn't.
+        // The hold exists, but the edge never learns of it.
         (&bob, "pay", 503, "unavailable"),
         (&bob, "decline", 503, "unavailable"),
         (&bob, "decline", 200, "free"),
@@ -191,7 +191,7 @@ async fn money_moves_when_the_provider_is_back_though_nobody_asks_again() {
     }
 }
 
-/// Holds money when the test lets it, and keeps in mind what it gave back.
+/// A provider that authorizes when the test allows it, and records releases.
 #[derive(Default)]
 struct Slow {
     asked: Notify,
@@ -218,7 +218,7 @@ impl Payments for Slow {
     }
 }
 
-/// The only bidder is late, and pays after all while the seller ends it.
+/// The only bidder pays after the deadline, racing with the seller's `end`.
 async fn late(ends_first: bool) {
     let provider = Arc::new(Slow::default());
     let kit = Kit::paying(options(), provider.clone()).await;

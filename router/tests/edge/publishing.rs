@@ -1,4 +1,4 @@
-//! What encoders do: publish with a key of their own, and speak of one ICE session after another.
+//! Publishing from an encoder: stream keys and ICE restarts.
 
 use crate::kit::{Guest, Kit, answer};
 use auction::{
@@ -118,7 +118,7 @@ async fn who_may_no_longer_sell_goes_on_air_no_more() {
     let token = body["token"].as_str().unwrap();
     let grant = |rights| Wish::Grant { rights };
     let reason = Some("shill bids".to_owned());
-    // what operators say of her | status, code
+    // operator's action | status, code
     for (word, status, code) in [
         (grant(USUAL), 201, ""),
         (grant(Rights::BIDDER), 403, "auth"),

@@ -1,4 +1,4 @@
-//! Who is away hears of their auctions: a real push service, which reads what it gets as the browser would.
+//! Web Push, end to end: a local push service decrypts each message as a browser would.
 
 use crate::{
     accounts::sign_in,
@@ -31,7 +31,7 @@ const AUTH: [u8; 16] = [7; 16];
 
 type Posted = (HeaderMap, Bytes);
 
-/// Takes what is posted; `/gone` knows nobody.
+/// A push service that accepts `/ann` and returns 404 for other endpoints.
 async fn service() -> (String, mpsc::UnboundedReceiver<Posted>) {
     let (posted, heard) = mpsc::unbounded_channel();
     let take = |State(posted): State<mpsc::UnboundedSender<Posted>>, headers: HeaderMap, body: Bytes| async move {
@@ -49,17 +49,17 @@ fn id(text: &str) -> Id {
     Id::parse(text).unwrap()
 }
 
-/// A browser without a page of ours.
+/// A browser with no page open.
 struct Browser {
     origin: String,
     heard: mpsc::UnboundedReceiver<Posted>,
     key: SecretKey,
-    /// The edge's key, which it listens to.
+    /// The edge's VAPID key.
     ours: String,
 }
 
 impl Browser {
-    /// Its owner wants to hear of things there.
+    /// The command that subscribes this browser at `path`.
     fn listens(&self, path: &str) -> Wish {
         let to = Push {
             endpoint: format!("{}{path}", self.origin),
@@ -73,7 +73,7 @@ impl Browser {
         }
     }
 
-    /// What it would show.
+    /// The next notification, decrypted.
     async fn next(&mut self) -> Value {
         let (headers, body) = timeout(timing::limit(PATIENCE), self.heard.recv())
             .await
@@ -86,7 +86,7 @@ impl Browser {
     }
 }
 
-/// An edge that looks all the time, and a browser that may listen to it.
+/// An edge with a short polling interval, and a browser.
 async fn away() -> (Kit, Browser) {
     let (origin, heard) = service().await;
     let kit = Kit::with(Options {
@@ -144,7 +144,7 @@ async fn who_is_away_hears_of_their_auctions() {
     let told = browser.next().await;
     assert_eq!((&told["kind"], &told["price"]), (&json!("outbid"), &json!(1_500)));
     kit.fake.act("tea", "m-ann", Action::Bid { amount: 2_000 });
-    // Its service has forgotten her browser: so does her account.
+    // The push service no longer knows the subscription, so the account must drop it.
     kit.fake.accounts.ask(&ann, browser.listens("/gone")).unwrap();
     kit.fake.advance(70_000);
     kit.fake.accounts.is_asked(&Wish::Push { session, to: None }).await;
@@ -168,7 +168,7 @@ async fn the_next_bidder_hears_that_they_may_have_it() {
     for (who, step, status, price) in [
         (&bob, "decline", 200, None),
         (&seller, "offer", 200, Some(1_100)),
-        // Tapped twice: told once.
+        // A double click notifies once.
         (&seller, "offer", 409, None),
         (&ann, "decline", 200, None),
         (&seller, "offer", 200, Some(1_000)),

@@ -1,7 +1,7 @@
-//! Recordings and receipts over HTTP: who sees what, in which form.
+//! Visibility and formats of recordings and receipts.
 //!
-//! The auction `tea` opens at stamp 1 s and closes at 61 s. Its stream was recorded from 8 s before the opening, in pieces of
-//! 4 s; the auction's clock read 0 at wall second `ZERO_S`.
+//! The auction `tea` opens at shard time 1 s and closes at 61 s. Its recording starts 8 s before the opening and has 4
+//! s segments. Shard time is 0 at wall second `ZERO_S`.
 
 use crate::kit::{Guest, Kit};
 use async_trait::async_trait;
@@ -155,7 +155,7 @@ async fn only_a_sale_has_a_receipt() {
         let (status, problem) = kit.get(&format!("/api/v1/auctions/{auction}/receipt")).await;
         assert_eq!((status.as_u16(), &problem["code"]), (404, &json!(code)), "{problem}");
     }
-    // The close was heard of: what was read a moment ago is too old.
+    // `at_least` bypasses the entry that was cached before the close.
     kit.bid("tea", &kit.guest("bidder").await, "k1", 1_000).await;
     kit.fake.advance(70_000);
     let (status, receipt) = kit.get("/api/v1/auctions/tea/receipt?at_least=3").await;
@@ -169,7 +169,7 @@ async fn only_a_sale_has_a_receipt() {
 #[tokio::test]
 async fn the_public_sees_the_show_and_the_seller_all_of_it() {
     let (kit, seller, _) = sold().await;
-    // who | seconds | first and last piece | one that is before the opening
+    // caller | seconds | first and last segment | status of a segment before the opening
     for (who, seconds, pieces, before) in [
         (None, 64, ["000003.m4s", "000018.m4s"], 404),
         (Some(&seller), 120, ["000001.m4s", "000030.m4s"], 200),
@@ -268,13 +268,13 @@ async fn a_sale_is_one_file_too_with_its_receipt_in_it() {
     assert_eq!(file.headers()[header::CONTENT_TYPE], "video/mp4");
     let etag = file.headers()[header::ETAG].to_str().unwrap().to_owned();
     let all = file.bytes().await.unwrap();
-    // What the tracks are, the receipt, and four pieces.
+    // The initialization segment, the receipt and four media segments.
     let (tracks, rest) = all.split_at(BYTES.len());
     let (label, pieces) = rest.split_at(rest.len() - 4 * BYTES.len());
     assert_eq!((tracks, pieces), (BYTES, BYTES.repeat(4).as_slice()));
     assert_eq!(label[..4], (label.len() as u32).to_be_bytes());
 
-    // The comment is the last entry; its text comes after the heads of two boxes, a type and a language.
+    // The comment is the last entry. Its text follows two box headers, a type and a locale.
     let comment = label.windows(4).position(|kind| kind == b"\xa9cmt").unwrap();
     let facts: Value = serde_json::from_slice(&label[comment + 20..]).unwrap();
     let (_, mut receipt) = kit.get("/api/v1/auctions/tea/receipt").await;

@@ -1,4 +1,4 @@
-//! What viewers see: complete, in order, once; or an explicit fresh start.
+//! Viewers get every event once and in order, or an explicit snapshot.
 
 use crate::kit::{Guest, Kit, Ws, options};
 use auction::Action;
@@ -125,14 +125,14 @@ async fn a_stale_epoch_starts_anew_and_a_future_offset_never_goes_back() {
     let mut ws = kit.socket().await;
     ws.send(json!({"t": "join", "a": "tea", "epoch": 6, "offset": 2})).await;
     assert_eq!(ws.until(&["resumed", "snap"]).await["t"], "snap");
-    // The room's own feed stands still: a resume beyond it waits, then gets a snapshot that is no older.
+    // With the room's feed stalled, a resume beyond it waits and then gets a snapshot that is no older.
     kit.fake.mute(1);
     bids(&kit, 2);
     let mut ws = kit.socket().await;
     ws.send(json!({"t": "join", "a": "tea", "epoch": 7, "offset": 6})).await;
     let frame = ws.until(&["resumed", "snap"]).await;
     assert_eq!((&frame["t"], &frame["offset"]), (&json!("snap"), &json!(6)), "{frame}");
-    // One that there will never be is asked of the leader: who waits for a replica to have it would bar the door to others.
+    // A made-up offset goes to the leader, because waiting for a replica to reach it would block other joins.
     let made_up = json!({"t": "join", "a": "tea", "epoch": 7, "offset": 1_000_000_000_000_000_u64});
     ws.send(made_up).await;
     assert_eq!(ws.until(&["resumed", "snap"]).await["t"], "snap");
@@ -316,7 +316,7 @@ async fn an_auction_is_watched_before_it_is_live() {
         (&open["event"]["ty"], &open["event"]["seq"]),
         (&json!("open"), &json!(1))
     );
-    // A room whose seller came while it was a draft is open to all by now.
+    // A room that was opened for a draft becomes public when the auction starts.
     kit.draft(&seller, "cup").await;
     assert_eq!(own.join("cup").await["auction"]["phase"], "draft");
     let mut viewer = kit.socket().await;
@@ -325,7 +325,7 @@ async fn an_auction_is_watched_before_it_is_live() {
         .act("cup", &seller.id, Action::Start { schedule_version: None });
     own.until(&["event"]).await;
     assert_eq!(viewer.join("cup").await["auction"]["phase"], "live");
-    // One that was called off before it was announced never is.
+    // A cancelled draft stays private.
     kit.draft(&seller, "jar").await;
     assert_eq!(own.join("jar").await["auction"]["phase"], "draft");
     let reason = String::new();
@@ -334,7 +334,7 @@ async fn an_auction_is_watched_before_it_is_live() {
     assert_eq!(viewer.join("jar").await["problem"]["code"], "not_open");
 }
 
-/// What changes before the first event has no number: a resume from there can't tell what was missed.
+/// Changes before the first event have no sequence number, so a resume cannot tell what it missed.
 #[tokio::test]
 async fn who_comes_back_before_the_start_hears_what_changed() {
     let kit = Kit::new().await;
@@ -364,7 +364,7 @@ async fn who_comes_to_a_node_that_is_behind_is_let_in_all_the_same() {
     }
     kit.fake
         .act("tea", &seller.id, Action::Start { schedule_version: None });
-    // (The other is a draft still.)
+    // The other auction is still a draft.
     let mut viewer = kit.socket().await;
     assert_eq!(viewer.join("tea").await["auction"]["phase"], "live");
     assert_eq!(viewer.join("cup").await["problem"]["code"], "not_open");

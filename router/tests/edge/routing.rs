@@ -1,4 +1,4 @@
-//! Leaders change, nodes die, answers get lost: the bidder sees one verdict, once.
+//! A bidder gets exactly one verdict despite leader changes, node failures and lost responses.
 
 use crate::kit::{Kit, options};
 use auction::Reply;
@@ -20,7 +20,7 @@ async fn a_change_of_leader_costs_one_redirect() {
     assert_eq!(kit.fake.asked()[before..], [2, 3, 3], "and then it is known");
 }
 
-/// Without a map every auction would seem to be in shard 1, and its leader's 'no such auction' would be taken for a verdict.
+/// Without a map every auction would map to shard 1, whose `not_found` would pass for a verdict.
 #[tokio::test]
 async fn before_the_map_is_known_nothing_is_said_of_auctions() {
     let kit = Kit::new().await;
@@ -43,7 +43,7 @@ async fn before_the_map_is_known_nothing_is_said_of_auctions() {
         );
     }
     assert_eq!(kit.fake.asked().len(), before, "nobody was asked");
-    // What is no auction's goes on.
+    // Routes that need no shard still work.
     kit.guest("bidder").await;
     kit.fake.mapless(false);
     assert_eq!(kit.bid("tea", &bidder, "k", 1_000).await.0, 200);
@@ -108,13 +108,13 @@ async fn only_the_deadline_ends_the_asking() {
         kit.fake.up(node);
     }
     assert_eq!(kit.bid("tea", &bidder, "k", 1_000).await.0, 200, "the same key, later");
-    // Nobody leads: then nothing was judged, and that is said.
+    // Without a leader the bid is definitely not applied, and the error says so.
     kit.fake.lead(9);
     let (status, body) = kit.bid("tea", &bidder, "l", 2_000).await;
     assert_eq!((status.as_u16(), &body["code"]), (503, &json!("unavailable")), "{body}");
 }
 
-/// A bid over HTTP or the WebSocket, as its client wrote it; what the edge made of that.
+/// Sends a bid over HTTP or WebSocket, forces retries, and returns the `first_sent` of each attempt.
 async fn said_of(kit: &Kit, bidder: &crate::kit::Guest, http: bool, id: &str, sent: Option<u64>) -> Vec<Option<u64>> {
     let before = kit.fake.sent().len();
     kit.fake.script(Reply::NotJudged, false);
@@ -148,10 +148,10 @@ async fn when_a_bid_was_first_sent_is_asked_once_and_told_at_each_asking() {
     let kit = Kit::new().await;
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.live(&seller, "tea").await;
-    // The clock reads 1,000, and a little more after each asking.
+    // The clock starts at 1,000 and advances with each attempt.
     let now = || kit.fake.now();
     for http in [true, false] {
-        // name | what the client says | the clock isn't heard | what the leaders are told
+        // case | client's `sent` | clock stalled | expected `first_sent`
         let table = [
             ("as the client says", Some(500), false, Some(500)),
             ("who says nothing sends it now", None, false, None),
@@ -209,7 +209,7 @@ async fn a_bid_that_was_first_sent_ten_minutes_ago_is_too_old() {
             "{problem}"
         );
     }
-    // What was accepted stays so, and a new bid is a new bid.
+    // The accepted bid keeps its verdict, and another bidder's bid is unaffected.
     let (status, again) = kit.bid("tea", &bidder, "won", 1_000).await;
     assert_eq!((status.as_u16(), &again["dup"]), (200, &json!(true)));
     let other = kit.guest("bidder").await;

@@ -1,4 +1,4 @@
-//! What a search finds: in the archive, and how the shards say that it stands.
+//! Search across the archive and the shards.
 
 use crate::{
     crowd::service::Service,
@@ -19,7 +19,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// An auction that began at this minute.
+/// An archive record of an auction that started at `minute`.
 pub(crate) fn seen(id: &str, phase: Phase, title: &str, price: u64, minute: u64) -> Seen {
     Seen {
         auction: id.into(),
@@ -41,7 +41,7 @@ pub(crate) fn seen(id: &str, phase: Phase, title: &str, price: u64, minute: u64)
     }
 }
 
-/// An edge with an archive that has these auctions, and the archive's folder.
+/// An edge with these auctions archived, and the archive's directory.
 async fn archived(all: impl IntoIterator<Item = Seen>) -> (Kit, tempfile::TempDir) {
     let home = tempfile::tempdir().unwrap();
     let archive = Archive::embedded(home.path()).unwrap();
@@ -51,7 +51,7 @@ async fn archived(all: impl IntoIterator<Item = Seen>) -> (Kit, tempfile::TempDi
     (Kit::wired(options(), |ports| Ports { archive, ..ports }).await, home)
 }
 
-/// One answer has these auctions, in this order.
+/// Asserts that the first page has exactly these auctions, in order.
 async fn check(kit: &Kit, wish: &str, wanted: &str) {
     let (status, page) = kit.get(&format!("/api/v1/search?{wish}")).await;
     assert_eq!(status, 200, "{wish}: {page}");
@@ -100,7 +100,7 @@ async fn a_database_is_asked_for_its_list_of_what_is_live_once() {
     let home = tempfile::tempdir().unwrap();
     let cassandra = Service::start("cassandra", home.path(), &[("CASSANDRA_DURABLE", "0")]);
     let database = Archive::cql(&format!("cql://{}/rushroom?replicas=1", cassandra.says("CQL"))).unwrap();
-    // Its tables are made by whoever comes first, which may take longer than one question is given.
+    // The first client creates the schema, which may outlast one request's timeout.
     let made = async {
         while database.offset(0).await.is_err() {
             sleep(Duration::from_millis(100)).await;
@@ -116,7 +116,7 @@ async fn a_database_is_asked_for_its_list_of_what_is_live_once() {
     );
     let kit = Kit::wired(uncached, |ports| Ports { archive, ..ports }).await;
     let seller = kit.guest("seller").await;
-    // what begins | at which minute | whether the database lists it | what is found then
+    // auction | start minute | in the database's list | expected results
     for (id, minute, is_listed, wanted) in [
         ("lamp", 2, true, "lamp"),
         ("jar", 3, false, "jar lamp"),
@@ -137,14 +137,14 @@ async fn a_database_is_asked_for_its_list_of_what_is_live_once() {
     check(&kit, "currency=KRW&min=1", "pot jar cup").await;
 }
 
-/// What another node has: so many auctions, none of which is a bowl.
+/// Another node's archive, with `many` auctions that are all pots.
 struct Elsewhere {
     many: u64,
-    /// How many lists it was asked for, and behind how many auctions, each time.
+    /// The number of lists and the offset of each request.
     asked: watch::Sender<Vec<(usize, u64)>>,
 }
 
-/// Who looks behind so many gets no answer.
+/// Requests at or beyond this offset hang.
 const FAR: u64 = 500;
 
 #[async_trait]
@@ -185,7 +185,7 @@ impl Chats for Elsewhere {
     }
 }
 
-/// An edge whose node has no shard, and who has them all.
+/// An edge without local shards, and the remote archive.
 async fn beside(many: u64, list_cache_ms: u64) -> (Kit, Arc<Elsewhere>, tempfile::TempDir) {
     let home = tempfile::tempdir().unwrap();
     let archive = Some(Archive::embedded(home.path()).unwrap());
@@ -213,7 +213,7 @@ async fn searches_that_look_long_take_turns() {
     let first = tokio::spawn(answer(kit.http.get(kit.url("/api/v1/search?q=bowl"))));
     let mut asked = other.asked.subscribe();
     asked.wait_for(|asked| far(asked) > 0).await.unwrap();
-    // Whose turn doesn't come is told how far it was looked.
+    // A search that gets no permit returns a cursor at its position.
     let (status, page) = kit.get("/api/v1/search?q=cup").await;
     assert_eq!(status, 200, "{page}");
     assert_eq!(page["items"], serde_json::json!([]));
@@ -224,7 +224,7 @@ async fn searches_that_look_long_take_turns() {
 
 #[tokio::test]
 async fn other_nodes_are_asked_once_for_all_who_look_within_a_moment() {
-    // how long a page is kept, ms | how often another node is asked for two looks
+    // cache TTL in ms | remote requests for two searches
     for (list_cache_ms, wanted) in [(0, 2), (3_600_000, 1)] {
         let (kit, other, _home) = beside(1, list_cache_ms).await;
         let seller = kit.guest("seller").await;
@@ -232,7 +232,7 @@ async fn other_nodes_are_asked_once_for_all_who_look_within_a_moment() {
         let reason = "broken".into();
         kit.fake.act("pot0", "op", Action::Cancel { reason });
         check(&kit, "currency=KRW&min=1", "pot0").await;
-        // What is over changes no more: its shard isn't asked again.
+        // A closed auction is cached, so its shard is not read again.
         kit.fake.unread(Some("pot0"));
         check(&kit, "currency=KRW&min=1", "pot0").await;
         let asked = other.asked.borrow();

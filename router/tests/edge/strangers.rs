@@ -1,4 +1,4 @@
-//! What strangers may: guests, who reads without an account, who opens many sockets, and who lets one hang.
+//! Limits on unauthenticated clients: guests, reads, connections and stalled sockets.
 
 use crate::kit::{Kit, answer, options};
 use auction::{Id, Rights};
@@ -19,7 +19,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 #[tokio::test]
 async fn guests_sell_only_where_that_is_wanted() {
     let usual = Options::default().guest_sellers;
-    // whether they may | as what they come | status
+    // guest_sellers | role | status
     for (guest_sellers, role, status) in [(usual, "seller", 403), (usual, "bidder", 200), (true, "seller", 200)] {
         let kit = Kit::with(Options {
             guest_sellers,
@@ -35,7 +35,7 @@ async fn guests_sell_only_where_that_is_wanted() {
 #[tokio::test]
 async fn a_guests_next_token_is_for_the_same_guest() {
     let kit = Kit::new().await;
-    // whose token is shown | how long it is good yet, ms | status | whose the next one is
+    // token's user | token's TTL in ms | status | prefix of the new token's user
     let table = [
         ("guest-sue-1", 60_000, 200, "guest-sue-1"),
         ("guest-sue-1", 0, 401, ""),
@@ -72,14 +72,14 @@ async fn who_reads_without_an_account_is_limited_by_address() {
     })
     .await;
     let ann = kit.member("ann");
-    // who | what | status | what is left; or when to come back, s
+    // caller | path | status | remaining quota or Retry-After
     let table = [
         (None, "auctions", 200, "\"read\";r=3"),
-        (None, "search", 503, "\"read\";r=2"), // there is no archive here
+        (None, "search", 503, "\"read\";r=2"), // this edge has no archive
         (None, "auctions/none/export", 404, "\"read\";r=1"),
         (None, "auctions/none/chat/history", 404, "\"read\";r=0"),
         (None, "auctions", 429, "1"),
-        (None, "auctions?state=live,scheduled", 200, ""), // the front page's
+        (None, "auctions?state=live,scheduled", 200, ""), // the front page's query
         (Some(&ann), "auctions", 200, "\"command\";r=3999999"),
     ];
     let began = std::time::Instant::now();
@@ -108,7 +108,7 @@ async fn one_address_leaves_sockets_for_others() {
         ..options()
     })
     .await;
-    // From this machine, or from behind something on it. Else: the status, and when to come back, s.
+    // Connects directly or through a local proxy. An error holds the status and Retry-After.
     let open = async |handed_on: bool| {
         let mut request = ClientRequestBuilder::new(format!("ws://{}/ws", kit.addr).parse().unwrap());
         if handed_on {
@@ -134,7 +134,7 @@ async fn one_address_leaves_sockets_for_others() {
     drop(other);
 }
 
-/// A socket without a client that would answer by itself.
+/// A raw WebSocket connection that does not answer pings.
 async fn bare(kit: &Kit) -> TcpStream {
     let mut stream = TcpStream::connect(kit.addr).await.unwrap();
     let head = "GET /ws HTTP/1.1\r\nhost: x\r\nconnection: upgrade\r\nupgrade: websocket\r\n\
@@ -143,7 +143,7 @@ async fn bare(kit: &Kit) -> TcpStream {
     stream
 }
 
-/// A bid of nobody's, as a client's frame. (Its mask is zero: it reads as it is written.)
+/// An unauthenticated bid frame. The mask is zero, so the payload is sent as is.
 fn bid() -> Vec<u8> {
     let text = r#"{"t":"bid","a":"tea","id":"k","amount":1}"#;
     let mut frame = vec![0x81, 0x80 | text.len() as u8, 0, 0, 0, 0];
@@ -182,7 +182,7 @@ async fn a_socket_that_asks_and_never_reads_is_closed() {
     .await;
     let mut stream = bare(&kit).await;
     let bids = bid().repeat(100);
-    // Each is answered, until no answer leaves any more; then nothing is taken in, either, and at last nobody is there.
+    // Unread replies fill the socket until the server's write times out and it disconnects.
     let asks = async { while stream.write_all(&bids).await.is_ok() {} };
     assert!(timeout(timing::limit(PATIENCE), asks).await.is_ok(), "held for ever");
 }

@@ -1,4 +1,4 @@
-//! Pictures that nobody finished: who sees them, who has them tried anew, and who is asked for them how often.
+//! Unfinished media jobs: listing, manual retries, polling and store outages.
 
 use crate::{
     fake::pictures::NOW_MS,
@@ -29,7 +29,7 @@ use std::{
 use testkit::timing;
 use tokio::time::{Instant, timeout};
 
-/// 64 red pixels by 64, as PNG.
+/// A red 64x64 PNG.
 const PHOTO: &str = "iVBORw0KGgoAAAANSUhEUgAAAEAAAABACAIAAAAlC+aJAAAAS0lEQVR42u3PQQkAAAgAsetfWiP4FgYrsKZeS0BAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEDgsqnc8OJg6Ln3AAAAAElFTkSuQmCC";
 
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -54,7 +54,7 @@ async fn store(objects: Arc<dyn ObjectStore>, shared: bool, uploads: &[&str]) ->
     store
 }
 
-/// An edge whose pictures lie there.
+/// An edge that uses this store.
 async fn with(store: Store) -> Kit {
     let goods = Some(store);
     Kit::wired(options(), |ports| Ports { goods, ..ports }).await
@@ -80,7 +80,7 @@ async fn retry(kit: &Kit, who: &Guest, of: &str) -> (u16, String) {
     (status.as_u16(), told["code"].as_str().unwrap_or_default().into())
 }
 
-/// What was done last, once that is archived.
+/// Waits for the latest audit entry.
 async fn deed(archive: &Archive) -> Value {
     loop {
         match archive.notes("audit", None, 1).await.unwrap().pop() {
@@ -103,7 +103,7 @@ async fn what_was_given_up_is_tried_anew_and_becomes_ready() {
         ..ports
     })
     .await;
-    // Where all nodes have the same files, the shard's leader works.
+    // With a shared store, the shard's leader runs the job.
     kit.fake.lead(1);
     kit.fake.goods.begun("tea", "photo", TRIES_MAX + 1);
     let olga = officer(&kit, "olga", Rights::OPERATOR);
@@ -116,7 +116,7 @@ async fn what_was_given_up_is_tried_anew_and_becomes_ready() {
         ("none/photo", 404, "no_work"),
         ("tea/photo%21", 404, "no_work"),
         ("tea/photo", 204, ""),
-        // The answer may have been lost.
+        // A retry is idempotent.
         ("tea/photo", 204, ""),
     ] {
         assert_eq!(retry(&kit, &olga, of).await, (status, code.into()), "{of}");
@@ -124,7 +124,7 @@ async fn what_was_given_up_is_tried_anew_and_becomes_ready() {
     kit.fake.goods.until("tea", Stage::Ready).await;
     assert_eq!(work(&kit, &olga, "").await["items"], json!([]));
     assert_eq!(retry(&kit, &olga, "tea/photo").await, (409, "not_given_up".into()));
-    // Who it was is written down.
+    // The retry is audited.
     let deed = timeout(timing::limit(PATIENCE), deed(&archive)).await.unwrap();
     assert_eq!(
         (&deed["who"], &deed["what"]),
@@ -138,14 +138,14 @@ async fn work_is_for_operators_and_auditors_and_comes_in_pages() {
     for (good, times) in [("a", 1), ("b", TRIES_MAX + 1), ("c", 1), ("d", TRIES_MAX + 1)] {
         kit.fake.goods.begun("tea", good, times);
     }
-    // rights | sees | retries
+    // rights | list status | retry status
     for (rights, sees, retries) in [
         (Rights::OPERATOR, 200, 204),
         (Rights::AUDITOR, 200, 403),
         (Rights::MODERATOR, 403, 403),
         (Rights::SELLER, 403, 403),
     ] {
-        // The seller's own right to it is no right to this.
+        // Owning the auction grants no access here.
         let sue = officer(&kit, "sue", rights);
         let (status, _) = kit.call(Method::GET, "/api/v1/admin/work", Some(&sue), json!({})).await;
         assert_eq!(status.as_u16(), sees, "{rights:?}");
@@ -184,7 +184,7 @@ async fn each_node_is_asked_once_for_what_waits_in_shards_that_are_elsewhere() {
     assert!(!questions.is_empty());
 }
 
-/// Uploads of two days ago, and an hour that passes.
+/// Two-day-old uploads go through the hourly sweep.
 #[tokio::test(start_paused = true)]
 async fn what_was_given_up_keeps_its_upload() {
     let home = tempfile::tempdir().unwrap();
@@ -209,10 +209,10 @@ async fn what_was_given_up_keeps_its_upload() {
     assert!(at("given-up").exists(), "it can be tried anew");
 }
 
-/// All tries together take a minute.
+/// Much longer than the minute that all attempts together take.
 const OUTAGE: Duration = Duration::from_secs(600);
 
-/// Gives no answer for `OUTAGE`, from when somebody first reads a part of an object.
+/// A store that fails for `OUTAGE` from the first range read.
 #[derive(Debug, Default)]
 struct Away {
     objects: InMemory,
@@ -282,13 +282,13 @@ async fn what_the_store_is_away_for_is_made_once_it_answers() {
     ready.expect("nobody has to ask for it");
     assert!(begun.elapsed() > OUTAGE);
     let goods = kit.fake.goods.of(&Id::parse("tea").unwrap()).unwrap();
-    // The one that the fake began, and the one that made it.
+    // The fake's attempt and the successful one.
     assert_eq!(goods[0].tries, 2);
 }
 
 #[tokio::test]
 async fn nodes_that_keep_pictures_for_themselves_say_so() {
-    // all nodes have the same | warnings
+    // shared store | warnings
     for (shared, warnings) in [(true, 0), (false, 1)] {
         let kit = with(store(Arc::new(InMemory::new()), shared, &[]).await).await;
         assert_eq!(kit.edge.ails().len(), warnings, "{:?}", kit.edge.ails());

@@ -1,4 +1,4 @@
-//! The pictures and films of the cluster in memory: the real rules, on the test's own clock.
+//! In-memory item media: the real state machine on tokio's clock.
 
 use auction::{
     Actor, AuctionId, Id, Reason, Rights,
@@ -8,13 +8,13 @@ use parking_lot::Mutex;
 use std::sync::OnceLock;
 use tokio::{sync::watch, time::Instant};
 
-/// What that clock reads when it is looked at first: nothing there is long ago, by any machine's clock.
+/// The clock's initial value. It is far in the future, so that no job looks overdue by the wall clock.
 pub(crate) const NOW_MS: u64 = 4_000_000_000_000;
 
 #[derive(Default)]
 pub(crate) struct Pictures {
     galleries: Mutex<Galleries>,
-    /// Which nodes were asked for work, and for which.
+    /// Each job query, with the node that received it.
     questions: Mutex<Vec<(u64, Sought)>>,
     changed: watch::Sender<()>,
     since: OnceLock<Instant>,
@@ -29,7 +29,8 @@ impl Pictures {
         NOW_MS + self.since.get_or_init(Instant::now).elapsed().as_millis() as u64
     }
 
-    /// Sue's picture, which this edge's node has begun so often without an end. Once more than it may, and it is given up.
+    /// Adds an image that the edge's node has claimed `times` times without finishing. Beyond the attempt limit it is
+    /// given up.
     pub(crate) fn begun(&self, auction: &str, good: &str, times: u32) {
         let add = Step::Add {
             id: id(good),
@@ -55,12 +56,11 @@ impl Pictures {
                 now_ms: NOW_MS,
                 step: step.clone(),
             };
-            // The last one may be told that it is given up.
+            // The last claim may be rejected because the job is given up.
             let _ = galleries.apply(&ask, |_| Some(&ask.actor.id));
         }
     }
 
-    /// Has something asked of them.
     pub(crate) fn ask<'s>(&self, ask: Ask, seller_of: impl Fn(&AuctionId) -> Option<&'s Id>) -> Shown {
         let now_ms = self.now_ms();
         let ask = Ask { now_ms, ..ask };
@@ -75,12 +75,11 @@ impl Pictures {
         Ok(gallery.goods.clone())
     }
 
-    /// The first of what is sought.
     pub(crate) fn jobs(&self, sought: &Sought, limit: usize) -> Vec<Job> {
         first(self.galleries.lock().jobs(sought, self.now_ms()).collect(), limit)
     }
 
-    /// A node is asked for work.
+    /// Records a job query.
     pub(crate) fn question(&self, node: u64, sought: &Sought) {
         self.questions.lock().push((node, sought.clone()));
     }
@@ -89,7 +88,7 @@ impl Pictures {
         self.questions.lock().clone()
     }
 
-    /// Waits until an auction's first one stands so.
+    /// Waits until the auction's first item reaches `stage`.
     pub(crate) async fn until(&self, auction: &str, stage: Stage) {
         let is_so = |_: &()| self.of(&id(auction)).is_ok_and(|goods| goods[0].stage == stage);
         let mut changed = self.changed.subscribe();

@@ -1,4 +1,4 @@
-//! Video, as far as the edge hands it on.
+//! A fake SFU.
 
 use super::Fake;
 use async_trait::async_trait;
@@ -35,7 +35,7 @@ impl Streams for Fake {
             return Err(PortError::NotFound);
         }
         let value = |name: &str| fragment.lines().find_map(|line| line.strip_prefix(name));
-        // Every peer here goes by the user fragment `here`.
+        // Every peer's current ufrag is `here`.
         match (value("a=ice-ufrag:"), value("a=ice-pwd:")) {
             (None | Some("here"), _) => Ok(None),
             (Some(_), Some(_)) => Ok(Some("a=ice-ufrag:ours\r\n".into())),
@@ -44,7 +44,7 @@ impl Streams for Fake {
     }
 
     async fn choose(&self, session: &str, choice: MediaChoice) -> Result<(), PortError> {
-        // The session's name says what its viewer will ask for.
+        // The session id encodes the expected choice.
         let expected = match session {
             "view-best" => MediaChoice::Best,
             "view-rows" => MediaChoice::Rows(360),
