@@ -30,7 +30,7 @@ NEVER = {
     "POST /api/v1/admin/shards/{id}/leader": "one node has nobody to hand over to",
     "POST /api/v1/admin/shards/{id}/restore": "needs a shard that was lost (node/tests/backup.rs)",
     "POST /api/v1/admin/shards/{id}/unsafe-recover": "needs a shard that lost its majority (node/tests/recover.rs)",
-    "POST /api/v1/admin/work/{id}/{good}/retry": "needs work that was given up (router/tests/edge/work.rs)",
+    "POST /api/v1/admin/work/{id}/{good}/retry": "needs work that was given up (router/tests/edge/media_jobs.rs)",
     "GET /goods/{id}/{good}/until/{seal}/{file}": "needs addresses that end (node/tests/goods.rs)",
     "PUT /api/v1/me/push": "needs a browser's subscription (router/web/tests/push.test.mjs)",
     "GET /auth/{provider}/callback": "needs a browser's cookie (node/tests/refusals.rs)",

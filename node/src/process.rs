@@ -26,9 +26,9 @@ use proto::cluster::v1::cluster_server::ClusterServer;
 use proto::shard::v1::chats_server::ChatsServer;
 use proto::shard::v1::shards_server::ShardsServer;
 use raft_store::{Dial, Host};
-use router::chat::{DeskLimits, Hall};
+use router::chat::{ChatLimits, ChatRegistry};
 use router::payments::Payments;
-use router::{Commons, Edge, Hidden, Ports, ProviderOptions, Speaks};
+use router::{Edge, LoginProtocol, Ports, ProviderOptions, RedisState, SecretString};
 use sfu::Media;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -106,7 +106,7 @@ pub(crate) async fn run(
         let leaderless = (!host.ready()).then(|| "a shard of this node knows no leader yet".to_owned());
         health::State {
             reasons: leaderless.into_iter().chain(says(true)).collect(),
-            warnings: says(false).chain(edge.ails()).collect(),
+            warnings: says(false).chain(edge.warnings()).collect(),
         }
     });
     let host = node.host.clone();
@@ -132,7 +132,7 @@ pub(crate) async fn run(
 /// What a node can do without.
 struct Beside {
     /// What nodes tell each other in passing.
-    commons: Commons,
+    commons: RedisState,
     /// What is over.
     archive: Archive,
     /// The way of notes there.
@@ -144,8 +144,8 @@ struct Beside {
 impl Beside {
     fn open(config: &Config) -> Result<Beside> {
         let commons = match config.redis_url.as_str() {
-            "" => Commons::default(),
-            url => Commons::open(url).map_err(|why| anyhow::anyhow!("redis.url: {why}"))?,
+            "" => RedisState::default(),
+            url => RedisState::open(url).map_err(|why| anyhow::anyhow!("redis.url: {why}"))?,
         };
         let archive = match config.archive_url.as_str() {
             "" => Archive::embedded(&config.node_dir.join("archive")),
@@ -273,14 +273,18 @@ async fn build(config: &Config, grpc: TcpListener) -> Result<Node> {
 
 /// Words that no chat takes.
 fn banned(config: &Config) -> Arc<[String]> {
-    config.chat_words.split(',').filter_map(router::words::word).collect()
+    config
+        .chat_words
+        .split(',')
+        .filter_map(router::chat::word_filter::normalize_word)
+        .collect()
 }
 
 fn chats(config: &Config, shards: &ShardPort, beside: &Beside, map: watch::Receiver<Arc<ClusterMap>>) -> ChatPort {
     let shards = shards.clone();
     ChatPort {
         me: shards.me,
-        hall: Hall::new(DeskLimits::default(), beside.commons.clone()),
+        hall: ChatRegistry::new(ChatLimits::default(), beside.commons.clone()),
         archive: beside.archive.clone(),
         journal: beside.journal.clone(),
         banned: banned(config),
@@ -509,12 +513,12 @@ fn edge_options(config: &Config) -> Result<router::Options> {
 
 /// Who vouches for people: those whose client ids are there.
 fn providers(config: &Config) -> Vec<ProviderOptions> {
-    let asks = |issuer: &str, scope: &str| Speaks::Oidc {
+    let asks = |issuer: &str, scope: &str| LoginProtocol::Oidc {
         issuer: issuer.into(),
         scope: scope.into(),
     };
     let oidc = |issuer| asks(issuer, "openid profile");
-    let naver = Speaks::Naver {
+    let naver = LoginProtocol::Naver {
         login: "https://nid.naver.com".into(),
         api: "https://openapi.naver.com".into(),
     };
@@ -543,13 +547,14 @@ fn providers(config: &Config) -> Vec<ProviderOptions> {
         ),
     ];
     let offered = table.into_iter().filter(|(.., client, _)| !client.is_empty());
-    let provider = |(id, label, speaks, client, secret): (&str, &str, Speaks, &String, &String)| ProviderOptions {
-        id: id.into(),
-        label: label.into(),
-        speaks,
-        client: client.clone(),
-        secret: Hidden(secret.clone()),
-    };
+    let provider =
+        |(id, label, speaks, client, secret): (&str, &str, LoginProtocol, &String, &String)| ProviderOptions {
+            id: id.into(),
+            label: label.into(),
+            speaks,
+            client: client.clone(),
+            secret: SecretString(secret.clone()),
+        };
     offered.map(provider).collect()
 }
 
@@ -586,8 +591,8 @@ mod tests {
             let config = read(&[&TomlFile::parse("file", settings)]).unwrap();
             let row = |one: ProviderOptions| {
                 let asked = match one.speaks {
-                    Speaks::Oidc { issuer, scope } => format!("{issuer} for {scope}"),
-                    Speaks::Naver { login, api } => format!("{login} and {api}"),
+                    LoginProtocol::Oidc { issuer, scope } => format!("{issuer} for {scope}"),
+                    LoginProtocol::Naver { login, api } => format!("{login} and {api}"),
                 };
                 format!("{}, {}, {}, {}: {asked}", one.id, one.label, one.client, one.secret.0)
             };

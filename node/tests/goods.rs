@@ -352,7 +352,7 @@ async fn a_browser_may_put_a_piece_into_the_bucket_itself() {
     }
     // Without the bucket nobody waits for ever, and bids don't notice.
     s3.signal("STOP");
-    misses(&cluster.nodes[0], "pictures and films", true).await;
+    misses(&cluster.nodes[0], "item media store", true).await;
     let asked = Client::new()
         .get(seller.url(2, "/goods/lot/cover"))
         .send()
@@ -361,7 +361,7 @@ async fn a_browser_may_put_a_piece_into_the_bucket_itself() {
     assert_eq!(asked.status().as_u16(), 503);
     assert_eq!(selling.pause("lot", None).await.unwrap().phase, "paused");
     s3.signal("CONT");
-    misses(&cluster.nodes[0], "pictures and films", false).await;
+    misses(&cluster.nodes[0], "item media store", false).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -3,7 +3,7 @@
 //! The provider is honest, and never says most of what has to be refused. Then somebody stands between the two and changes one thing
 //! (`common::liar`). Each group begins with whoever may: so those after them are refused for what they changed, and for nothing else.
 //!
-//! Deliberately absent: lies in an issuer's documents, which a node reads once an hour (`router::signin::tests`), and links with somebody
+//! Deliberately absent: lies in an issuer's documents, which a node reads once an hour (`router::auth::login::tests`), and links with somebody
 //! else's key in them, which pages refuse (`router/web/tests/signin.test.mjs`).
 
 use crate::common::{
@@ -257,7 +257,7 @@ fn ago(minutes: u64) -> u64 {
     now.as_millis() as u64 - minutes * 60_000
 }
 
-/// What the cluster derives from a text for one use: whoever knows its secret can (`router::signin::seal`).
+/// What the cluster derives from a text for one use: whoever knows its secret can (`router::auth::signer`).
 fn derived(purpose: &str, text: &str) -> String {
     let key = |secret: &[u8]| hmac::Key::new(hmac::HMAC_SHA256, secret);
     let master = key(&Secret::of(SECRET.as_bytes()).0);

@@ -46,8 +46,8 @@ async fn whatever_hangs_or_dies_beside_an_auction_it_goes_on() {
 
     // what is taken away | what a node says of it
     let table = [
-        (&s3.0, "the store of pictures and films gives no answer"),
-        (&oidc.0, "nobody new signs in"),
+        (&s3.0, "the item media store gives no answer"),
+        (&oidc.0, "new logins fail"),
         (&redis, "redis gives no answer"),
         // Whoever leads the auction's shard notices, when it has something to write there.
         (&cassandra, "the archive gives no answer"),

@@ -125,9 +125,9 @@ async fn a_callback_is_good_for_the_browser_that_began_and_once() {
         assert_eq!(refresh(&node, bad).await.0, 401, "{bad:?}");
     }
     oidc.signal("STOP");
-    misses(&cluster.nodes[0], "nobody new signs in", true).await;
+    misses(&cluster.nodes[0], "new logins fail", true).await;
     oidc.signal("CONT");
-    misses(&cluster.nodes[0], "nobody new signs in", false).await;
+    misses(&cluster.nodes[0], "new logins fail", false).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -13,7 +13,7 @@ use std::fmt;
 use utoipa::ToSchema;
 
 /// The API name of an outcome.
-pub(crate) fn outcome_word(outcome: Outcome) -> &'static str {
+pub(crate) fn outcome_name(outcome: Outcome) -> &'static str {
     match outcome {
         Outcome::Sold => "sold",
         Outcome::Unsold => "unsold",
@@ -24,7 +24,7 @@ pub(crate) fn outcome_word(outcome: Outcome) -> &'static str {
 /// A non-negative integer amount. A value above the supported maximum parses as `TooBig`, which has its own error code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ToSchema)]
 pub(crate) enum Amount {
-    Is(Money),
+    Valid(Money),
     TooBig,
 }
 
@@ -34,10 +34,14 @@ impl<'de> Deserialize<'de> for Amount {
         impl de::Visitor<'_> for Visitor {
             type Value = Amount;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a whole amount in minor units")
+                f.write_str("an integer amount in minor units")
             }
             fn visit_u64<E: de::Error>(self, n: u64) -> Result<Amount, E> {
-                Ok(if n <= MONEY_MAX { Amount::Is(n) } else { Amount::TooBig })
+                Ok(if n <= MONEY_MAX {
+                    Amount::Valid(n)
+                } else {
+                    Amount::TooBig
+                })
             }
             /// Receives integers beyond 64 bits and numbers such as `5.0`, which JSON treats as integers.
             fn visit_f64<E: de::Error>(self, n: f64) -> Result<Amount, E> {
@@ -46,7 +50,7 @@ impl<'de> Deserialize<'de> for Amount {
                 } else if n > MONEY_MAX as f64 {
                     Ok(Amount::TooBig)
                 } else {
-                    Ok(Amount::Is(n as Money)) // Exact, because it is below 2^53.
+                    Ok(Amount::Valid(n as Money)) // Exact, because it is below 2^53.
                 }
             }
         }
@@ -192,7 +196,7 @@ impl AuctionBody {
             rules: view.rules,
             phase: view.phase.word(),
             outcome: match view.phase {
-                Phase::Closed(outcome) => Some(outcome_word(outcome)),
+                Phase::Closed(outcome) => Some(outcome_name(outcome)),
                 _ => None,
             },
             cancel_reason: view.cancel_reason.as_deref().map(Into::into),
@@ -301,7 +305,7 @@ impl From<&Event> for EventBody {
                 body.until = until.map(|s| s.0);
             }
             EventKind::Resume { dms } | EventKind::Extend { dms } | EventKind::Held { dms } => body.dms = Some(*dms),
-            EventKind::Close { outcome } => body.outcome = Some(outcome_word(*outcome)),
+            EventKind::Close { outcome } => body.outcome = Some(outcome_name(*outcome)),
             EventKind::Stream { node, stream } => {
                 body.node = *node;
                 body.stream = Some(stream.into());
@@ -367,7 +371,7 @@ pub(crate) struct ChatBody {
 /// The moderation settings of an auction's chat.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = House)]
-pub(crate) struct HouseBody {
+pub(crate) struct ChatSettingsBody {
     /// Slow mode: minimum seconds between two messages of one user. 0 disables it.
     pub(crate) slow_s: u32,
     /// The chat's moderators, besides the seller.
@@ -379,37 +383,37 @@ pub(crate) struct HouseBody {
     pub(crate) words: Option<Vec<String>>,
     /// Muted users. Sent to moderators only.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) quiet: Option<Vec<SilencedBody>>,
+    pub(crate) quiet: Option<Vec<MutedUserBody>>,
 }
 
 /// A muted user.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = Silenced)]
-pub(crate) struct SilencedBody {
+pub(crate) struct MutedUserBody {
     pub(crate) who: String,
     /// End of the mute, in Unix milliseconds.
     pub(crate) until_ms: u64,
 }
 
-impl HouseBody {
+impl ChatSettingsBody {
     /// The moderators' view, which includes banned words and the mutes still active at wall time `now_ms`.
-    pub(crate) fn whole(house: &House, now_ms: u64) -> HouseBody {
+    pub(crate) fn for_moderators(house: &House, now_ms: u64) -> ChatSettingsBody {
         let quiet = house.quiet.iter().filter(|(_, until_ms)| **until_ms > now_ms);
-        let quiet = quiet.map(|(who, until_ms)| SilencedBody {
+        let quiet = quiet.map(|(who, until_ms)| MutedUserBody {
             who: who.into(),
             until_ms: *until_ms,
         });
-        HouseBody {
+        ChatSettingsBody {
             words: Some(house.words.iter().cloned().collect()),
             quiet: Some(quiet.collect()),
-            ..HouseBody::from(house)
+            ..ChatSettingsBody::from(house)
         }
     }
 }
 
-impl From<&House> for HouseBody {
-    fn from(house: &House) -> HouseBody {
-        HouseBody {
+impl From<&House> for ChatSettingsBody {
+    fn from(house: &House) -> ChatSettingsBody {
+        ChatSettingsBody {
             slow_s: house.slow_s,
             hosts: house.hosts.iter().map(Into::into).collect(),
             pinned: house.pinned.clone(),
@@ -433,14 +437,13 @@ impl From<&ChatLine> for ChatBody {
     }
 }
 
-/// Reaction names, in the order of [`crate::ports::Felt`].
-pub(crate) const FEELINGS: [&str; 4] = ["heart", "clap", "fire", "wow"];
+/// Reaction names, in the order of [`crate::ports::ReactionCounts`].
+pub(crate) const REACTIONS: [&str; 4] = ["heart", "clap", "fire", "wow"];
 
 /// A WebSocket frame sent by the server.
 #[derive(Serialize, ToSchema)]
 #[serde(tag = "t", rename_all = "lowercase")]
-#[schema(as = ServerFrame)]
-pub(crate) enum Say<'a> {
+pub(crate) enum ServerFrame<'a> {
     Hello {
         node: u64,
         region: &'a str,
@@ -512,7 +515,7 @@ pub(crate) enum Say<'a> {
     /// The chat's moderation settings.
     House {
         a: &'a str,
-        house: HouseBody,
+        house: ChatSettingsBody,
     },
     Counts {
         a: &'a str,
@@ -595,8 +598,8 @@ mod tests {
     fn an_amount_is_a_whole_number_that_fits() {
         let read = |json: &str| serde_json::from_str::<Amount>(json).map_err(|e| e.is_data());
         let table = [
-            ("0", Ok(Amount::Is(0))),
-            ("1000000000000000", Ok(Amount::Is(MONEY_MAX))),
+            ("0", Ok(Amount::Valid(0))),
+            ("1000000000000000", Ok(Amount::Valid(MONEY_MAX))),
             ("1000000000000001", Ok(Amount::TooBig)),
             ("18446744073709551615", Ok(Amount::TooBig)),
             ("18446744073709551616", Ok(Amount::TooBig)),
@@ -604,7 +607,7 @@ mod tests {
             ("-1", Err(true)),
             ("-9223372036854775809", Err(true)),
             ("1.5", Err(true)),
-            ("1000.0", Ok(Amount::Is(1000))),
+            ("1000.0", Ok(Amount::Valid(1000))),
             ("\"5\"", Err(true)),
             ("null", Err(true)),
             ("true", Err(true)),

@@ -2,31 +2,31 @@
 
 use crate::{
     accounts::{
-        auction_index::Said,
-        name_cache::{Names, is_member},
+        auction_index::IndexQueue,
+        name_cache::{NameCache, is_registered},
     },
     api,
-    auctions::queries::PAGES,
-    auth::{Tokens, User, login, signer::Seals, wall_ms},
+    auctions::queries::MAX_CONCURRENT_PAGES,
+    auth::{Tokens, User, login, signer::Signer, wall_ms},
     history::records,
     http::problem::{EdgeCode, Problem},
     metrics,
     options::{Options, Secret},
     orders::payments::Payments,
     ports::{Admin, ChatLine, Chats, ClusterMapSource, Freshness, PortError, Recordings, Shards, Streams},
-    push::Post,
-    recordings::cache::Recorded,
-    redis_state::Commons,
+    push::PushSender,
+    recordings::cache::RecordingCache,
+    redis_state::RedisState,
     room::{RoomStats, Rooms},
     routing::{
-        GiveUp, Routes,
-        admission::{Gates, Place},
+        RouteError, ShardRouter,
+        admission::{AdmissionControl, Permit},
     },
-    search::{active_cache::Passing, handlers::Searches},
+    search::{active_cache::ActiveCache, handlers::SearchCache},
     server,
     util::{
-        rate_limit::{Buckets, Left, Limits},
-        single_flight::Shared,
+        rate_limit::{Quota, RateLimits, TokenBuckets},
+        single_flight::SingleFlight,
     },
 };
 use auction::{Action, AuctionId, AuctionView, Command, Id, Money, Reason, Rights, Stamp, Verdict, people, terms};
@@ -48,19 +48,19 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 const BIDDERS_SINCE: u32 = 4;
 
 /// Warning for a multi-node cluster without a shared store for item media.
-const APART: &str =
-    "each node keeps pictures and films for itself (items.store): when it dies they wait for it, or are lost";
+const UNSHARED_STORE_WARNING: &str =
+    "items.store is not shared: a node's images and videos are unavailable while it is down, and lost with it";
 
 /// How long a publisher waits for the account check.
-const ACCOUNT: Duration = Duration::from_secs(1);
+const ACCOUNT_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Authorizes a read. A private auction is visible to its seller and operators only, a deleted one to nobody.
-pub(crate) fn may_see(view: &AuctionView, user: Option<(&Id, Rights)>) -> Result<(), Problem> {
+pub(crate) fn authorize_view(view: &AuctionView, user: Option<(&Id, Rights)>) -> Result<(), Problem> {
     if view.definition.is_deleted() {
         return Err(Problem::reason(Reason::NotFound));
     }
-    let may = user.is_some_and(|(id, rights)| *id == view.definition.seller || rights.has(Rights::OPERATOR));
-    if view.is_private() && !may {
+    let check = user.is_some_and(|(id, rights)| *id == view.definition.seller || rights.has(Rights::OPERATOR));
+    if view.is_private() && !check {
         return Err(Problem::reason(Reason::NotOpen));
     }
     Ok(())
@@ -92,7 +92,7 @@ pub struct Ports {
     /// The payment provider.
     pub payments: Arc<dyn Payments>,
     /// Best-effort state shared between edges.
-    pub commons: Commons,
+    pub commons: RedisState,
     /// The archive of past auctions. `None` disables search and history.
     pub archive: Option<archive::Archive>,
     /// Write queue of the archive, for audit entries.
@@ -103,7 +103,7 @@ pub struct Ports {
 
 /// The auctions of all shards that are not closed, cached for `list_cache_ms`.
 #[derive(Clone)]
-pub(crate) struct Listed {
+pub(crate) struct ActiveList {
     pub(crate) at: Instant,
     pub(crate) views: Arc<Vec<AuctionView>>,
     /// Shards that did not respond.
@@ -112,7 +112,7 @@ pub(crate) struct Listed {
 
 /// A page of closed auctions, cached for `list_cache_ms`.
 #[derive(Clone)]
-pub(crate) struct Over {
+pub(crate) struct ClosedPage {
     /// Sorted by id. The view is `None` if it could not be read.
     pub(crate) found: Arc<Vec<(AuctionId, Option<AuctionView>)>>,
     /// More auctions follow this page.
@@ -122,51 +122,51 @@ pub(crate) struct Over {
 }
 
 /// State shared by all handlers and WebSocket sessions.
-pub(crate) struct State {
+pub(crate) struct AppState {
     pub(crate) options: Options,
     pub(crate) ports: Ports,
-    pub(crate) routes: Routes,
+    pub(crate) routes: ShardRouter,
     pub(crate) rooms: Rooms,
     pub(crate) tokens: Tokens,
-    pub(crate) seals: Seals,
-    pub(crate) post: Post,
-    pub(crate) names: Names,
+    pub(crate) signer: Signer,
+    pub(crate) push_sender: PushSender,
+    pub(crate) names: NameCache,
     /// Pending and recent updates to users' auction indexes.
-    pub(crate) said: Said,
+    pub(crate) index_queue: IndexQueue,
     /// Identity providers.
-    pub(crate) providers: Vec<login::Known>,
+    pub(crate) providers: Vec<login::ProviderEntry>,
     pub(crate) draining: watch::Sender<bool>,
     pub(crate) sockets: AtomicUsize,
     /// Open WebSockets per rate-limited address.
     pub(crate) address_sockets: Mutex<HashMap<IpAddr, usize>>,
     /// Locked during a refresh, so that concurrent requests share its result.
-    pub(crate) listed: tokio::sync::Mutex<Option<Listed>>,
+    pub(crate) active_list: tokio::sync::Mutex<Option<ActiveList>>,
     /// Keyed by cursor and page size.
-    pub(crate) over: Shared<(Option<Id>, usize), Over>,
+    pub(crate) closed_pages: SingleFlight<(Option<Id>, usize), ClosedPage>,
     /// Limits concurrent page reads.
-    pub(crate) gatherings: tokio::sync::Semaphore,
+    pub(crate) page_permits: tokio::sync::Semaphore,
     /// Cached search results.
-    pub(crate) searches: Searches,
+    pub(crate) searches: SearchCache,
     /// Live and scheduled auctions, in the form that search needs.
-    pub(crate) passing: Passing,
+    pub(crate) active_cache: ActiveCache,
     /// Admits one long search scan at a time.
-    pub(crate) scans: tokio::sync::Semaphore,
+    pub(crate) scan_permits: tokio::sync::Semaphore,
     /// Cached JSON of closed auctions that only other nodes store.
-    pub(crate) bodies: Mutex<HashMap<String, String>>,
+    pub(crate) closed_bodies: Mutex<HashMap<String, String>>,
     /// Number of orders whose last payout or refund attempt failed.
     pub(crate) uncleared: AtomicUsize,
-    pub(crate) limits: Limits,
-    pub(crate) commons: Commons,
+    pub(crate) limits: RateLimits,
+    pub(crate) redis: RedisState,
     /// Admits one restore upload at a time.
-    pub(crate) images: tokio::sync::Semaphore,
-    pub(crate) recorded: Recorded,
+    pub(crate) restore_permits: tokio::sync::Semaphore,
+    pub(crate) recording_cache: RecordingCache,
     /// Warnings from the latest dependency probe.
-    pub(crate) missed: Mutex<Vec<String>>,
-    gates: Gates,
+    pub(crate) probe_warnings: Mutex<Vec<String>>,
+    admission: AdmissionControl,
     started: Instant,
 }
 
-impl State {
+impl AppState {
     /// Milliseconds since this edge started. Clients estimate their clock offset against it.
     pub(crate) fn monotonic_ms(&self) -> f64 {
         self.started.elapsed().as_micros() as f64 / 1_000.0
@@ -187,31 +187,31 @@ impl State {
             .collect()
     }
 
-    /// Reads an auction and checks it with `may`. Any sufficiently fresh replica can grant access. A denial is
+    /// Reads an auction and checks it with `check`. Any sufficiently fresh replica can grant access. A denial is
     /// confirmed at the leader, because a replica may not know yet that the auction has opened.
-    pub(crate) async fn let_in(
+    pub(crate) async fn authorize_read(
         &self,
         auction: &AuctionId,
         fresh: Freshness,
-        may: impl Fn(&AuctionView) -> Result<(), Problem>,
+        check: impl Fn(&AuctionView) -> Result<(), Problem>,
     ) -> Result<AuctionView, Problem> {
         let mut view = self.routes.read(auction, fresh).await?;
-        if fresh != Freshness::Linear && may(&view).is_err() {
+        if fresh != Freshness::Linear && check(&view).is_err() {
             view = self.routes.read(auction, Freshness::Linear).await?;
         }
-        may(&view).map(|()| view)
+        check(&view).map(|()| view)
     }
 
     pub(crate) fn limit_bid(&self, user: &User) -> Result<(), Problem> {
-        limited("bid", self.limits.bids.lock().take(&user.id, self.now_ms()))
+        check_quota("bid", self.limits.bids.lock().take(&user.id, self.now_ms()))
     }
 
     pub(crate) fn limit_command(&self, user: &User) -> Result<(), Problem> {
-        self.limit_person(&user.id)
+        self.limit_user(&user.id)
     }
 
-    pub(crate) fn limit_person(&self, person: &Id) -> Result<(), Problem> {
-        limited("command", self.limits.commands.lock().take(person, self.now_ms()))
+    pub(crate) fn limit_user(&self, person: &Id) -> Result<(), Problem> {
+        check_quota("command", self.limits.commands.lock().take(person, self.now_ms()))
     }
 
     pub(crate) fn limit_guest(&self, peer: IpAddr) -> Result<(), Problem> {
@@ -229,21 +229,26 @@ impl State {
     /// Rate-limits expensive reads: per account for registered users, otherwise per address, because anyone can get a
     /// new guest id.
     pub(crate) fn limit_read(&self, peer: IpAddr, user: Option<&User>) -> Result<(), Problem> {
-        match user.filter(|user| is_member(&user.id)) {
+        match user.filter(|user| is_registered(&user.id)) {
             Some(user) => self.limit_command(user),
             None => self.limit_address("read", &self.limits.reads, peer),
         }
     }
 
-    fn limit_address(&self, kind: &'static str, buckets: &Mutex<Buckets<IpAddr>>, peer: IpAddr) -> Result<(), Problem> {
-        match self.household(peer) {
-            Some(key) => limited(kind, buckets.lock().take(&key, self.now_ms())),
+    fn limit_address(
+        &self,
+        kind: &'static str,
+        buckets: &Mutex<TokenBuckets<IpAddr>>,
+        peer: IpAddr,
+    ) -> Result<(), Problem> {
+        match self.rate_limit_key(peer) {
+            Some(key) => check_quota(kind, buckets.lock().take(&key, self.now_ms())),
             None => Ok(()),
         }
     }
 
     /// The key under which an address is rate-limited, or `None` if it is exempt.
-    pub(crate) fn household(&self, peer: IpAddr) -> Option<IpAddr> {
+    pub(crate) fn rate_limit_key(&self, peer: IpAddr) -> Option<IpAddr> {
         let peer = peer.to_canonical();
         if self.options.loopback_unlimited && peer.is_loopback() {
             return None;
@@ -266,7 +271,7 @@ impl State {
             // Fails only if no tracing layer is installed, and then there is no trace to continue.
             let _ = span.set_parent(parent);
         }
-        let begun = Instant::now();
+        let started = Instant::now();
         let (who, auction) = (command.actor.id.clone(), command.auction.clone());
         let verdict = self.submit(command).instrument(span.clone()).await;
         let outcome = match &verdict {
@@ -277,39 +282,39 @@ impl State {
             Err(problem) => problem.code,
         };
         if let Ok(Verdict { outcome: Ok(()), .. }) = &verdict {
-            self.tie(&who, &auction, people::Ties::BIDS);
+            self.index_auction(&who, &auction, people::Ties::BIDS);
         }
         span.record("outcome", outcome);
-        metrics::bid(outcome, begun.elapsed());
+        metrics::bid(outcome, started.elapsed());
         verdict
     }
 
     /// Returns a bid's verdict if the local replica already determines it. Under load, most bids are too low on
     /// arrival.
-    pub(crate) fn settled(self: &Arc<Self>, command: &Command) -> Option<Verdict> {
-        let begun = Instant::now();
+    pub(crate) fn local_verdict(self: &Arc<Self>, command: &Command) -> Option<Verdict> {
+        let started = Instant::now();
         let shard = self.routes.shard_of(&command.auction);
-        let verdict = self.ports.shards.settled(shard, command)?;
+        let verdict = self.ports.shards.local_verdict(shard, command)?;
         let outcome = verdict.outcome.map_or_else(|reason| reason.code(), |()| "accepted");
         if verdict.outcome.is_ok() {
             // This is a retry. The edge that took the first attempt may have died before it updated the index.
-            self.tie(&command.actor.id, &command.auction, people::Ties::BIDS);
+            self.index_auction(&command.actor.id, &command.auction, people::Ties::BIDS);
         }
-        metrics::bid(outcome, begun.elapsed());
-        metrics::settled();
+        metrics::bid(outcome, started.elapsed());
+        metrics::local_verdict();
         Some(verdict)
     }
 
     /// Waits for a permit to send a bid to the auction's shard. See [`crate::routing::admission`].
-    async fn pass(&self, auction: &AuctionId) -> Result<Place, Problem> {
+    async fn admit(&self, auction: &AuctionId) -> Result<Permit, Problem> {
         let shard = self.routes.shard_of(auction);
-        let credit = match self.ports.shards.drains(shard) {
-            Some(drains) => (drains as usize / self.routes.map().nodes.len().max(1)).min(self.options.shard_bids_max),
+        let credit = match self.ports.shards.admission_credit(shard) {
+            Some(granted) => (granted as usize / self.routes.map().nodes.len().max(1)).min(self.options.shard_bids_max),
             None => self.options.shard_bids_max,
         };
-        let passed = self.gates.enter(shard, auction, credit).await;
-        passed.map_err(|busy| {
-            metrics::turned_away();
+        let permit = self.admission.acquire(shard, auction, credit).await;
+        permit.map_err(|busy| {
+            metrics::bid_shed();
             busy.into()
         })
     }
@@ -330,12 +335,12 @@ impl State {
         // Older nodes would ignore the new fields or halt on the entry.
         if command.action.since() >= terms::SINCE && self.routes.map().cluster_version() < BIDDERS_SINCE {
             let problem = Problem::edge(EdgeCode::Unavailable);
-            return Err(problem.because("it waits for the cluster's upgrade to version 4"));
+            return Err(problem.with_detail("this feature needs cluster version 4"));
         }
         // Set once for all retries, so that a delayed duplicate cannot pass as a new command.
         command.first_sent = self.first_sent(&command);
-        let _place = match command.action {
-            Action::Bid { .. } | Action::MaxBid { .. } => Some(self.pass(&command.auction).await?),
+        let _permit = match command.action {
+            Action::Bid { .. } | Action::MaxBid { .. } => Some(self.admit(&command.auction).await?),
             _ => None,
         };
         let room = self.rooms.get(&command.auction);
@@ -347,7 +352,7 @@ impl State {
     }
 
     /// This node's base URL.
-    pub(crate) fn here(&self) -> String {
+    pub(crate) fn node_url(&self) -> String {
         let (map, me) = (self.routes.map(), self.ports.map.me());
         let own = map.nodes.get(&me).map_or("", |node| node.http.as_str());
         own.trim_end_matches('/').to_owned()
@@ -356,46 +361,51 @@ impl State {
     /// The cluster's public base URL, used in OAuth redirect URIs.
     pub(crate) fn public_url(&self) -> String {
         match self.options.public_url.trim_end_matches('/') {
-            "" => self.here(),
+            "" => self.node_url(),
             url => url.to_owned(),
         }
     }
 
     /// Whether pages from `origin` may open a WebSocket to `host`. Clients other than browsers send no origin.
-    pub(crate) fn welcomes(&self, origin: &str, host: Option<&str>) -> bool {
-        let (named, map) = (&self.options.origins, self.routes.map());
-        let is = |url: &str| url.trim_end_matches('/') == origin;
-        let Some((_, place)) = origin.split_once("://") else {
-            return named.iter().any(|any| any == "*");
+    pub(crate) fn is_origin_allowed(&self, origin: &str, host: Option<&str>) -> bool {
+        let (allowed, map) = (&self.options.origins, self.routes.map());
+        let is_origin = |url: &str| url.trim_end_matches('/') == origin;
+        let Some((_, authority)) = origin.split_once("://") else {
+            return allowed.iter().any(|any| any == "*");
         };
-        let name = place
-            .rsplit_once(':')
-            .map_or(place, |(name, port)| if port.ends_with(']') { place } else { name });
+        let name = authority.rsplit_once(':').map_or(
+            authority,
+            |(name, port)| if port.ends_with(']') { authority } else { name },
+        );
         let mut nodes = map.nodes.values();
-        host == Some(place)
+        host == Some(authority)
             // The user's own machine: a demo or a development server.
             || ["localhost", "127.0.0.1", "[::1]"].contains(&name)
-            || named.iter().any(|url| url == "*" || is(url))
-            || is(&self.public_url())
-            || nodes.any(|node| is(&node.http))
+            || allowed.iter().any(|url| url == "*" || is_origin(url))
+            || is_origin(&self.public_url())
+            || nodes.any(|node| is_origin(&node.http))
     }
 
     /// Runs an account command or query at the leader of the account's shard.
-    pub(crate) async fn person(&self, person: &Id, wish: people::Wish) -> Result<Arc<people::Person>, Problem> {
+    pub(crate) async fn account_command(
+        &self,
+        person: &Id,
+        command: people::Wish,
+    ) -> Result<Arc<people::Person>, Problem> {
         let (shard, shards) = (self.routes.shard_of(person), &self.ports.shards);
-        let told = self.routes.at_leader(shard, |node| {
-            let wish = wish.clone();
-            async move { shards.person(node, shard, person, wish).await }
+        let response = self.routes.at_leader(shard, |node| {
+            let command = command.clone();
+            async move { shards.account_command(node, shard, person, command).await }
         });
-        told.await?.map_err(|refusal| match refusal {
+        response.await?.map_err(|refusal| match refusal {
             people::Refusal::NoSuch => Problem::edge(EdgeCode::NoAccount),
             people::Refusal::Ended | people::Refusal::Reused => Problem::edge(EdgeCode::SessionEnded),
             people::Refusal::Blocked => Problem::edge(EdgeCode::Blocked),
             people::Refusal::TooLong => Problem::edge(EdgeCode::TooLarge),
             people::Refusal::Taken => Problem::edge(EdgeCode::IdentityTaken),
             people::Refusal::TooMany => {
-                let most = format!("at most {} other ways to sign in", people::LINKS_MAX);
-                Problem::reason(Reason::Invalid).because(most)
+                let most = format!("at most {} linked identities", people::LINKS_MAX);
+                Problem::reason(Reason::Invalid).with_detail(most)
             }
         })
     }
@@ -412,11 +422,11 @@ impl State {
 
     /// Rejects a seller who was banned or lost the seller role. Needed because a stream key outlives access tokens.
     /// Fails open if the account is unreachable, so that an outage does not stop a broadcast.
-    pub(crate) async fn may_still_sell(&self, person: &Id) -> Result<(), Problem> {
-        if !is_member(person) {
+    pub(crate) async fn check_seller_account(&self, person: &Id) -> Result<(), Problem> {
+        if !is_registered(person) {
             return Ok(());
         }
-        let account = time::timeout(ACCOUNT, self.person(person, people::Wish::Look)).await;
+        let account = time::timeout(ACCOUNT_CHECK_TIMEOUT, self.account_command(person, people::Wish::Look)).await;
         match account {
             Ok(Ok(account)) if account.blocked.is_some() => Err(Problem::edge(EdgeCode::Blocked)),
             Ok(Ok(account)) if !account.rights.has(Rights::SELLER) => Err(Problem::reason(Reason::Auth)),
@@ -425,31 +435,31 @@ impl State {
     }
 
     /// Revokes all of a user's access tokens: immediately on this edge, and within a second on edges that share Redis.
-    pub(crate) fn deny(&self, person: &Id) {
+    pub(crate) fn revoke_tokens(&self, person: &Id) {
         let until_ms = wall_ms() + self.options.access_ms;
-        self.tokens.deny(person, until_ms);
-        let (commons, person) = (self.commons.clone(), person.clone());
-        tokio::spawn(async move { commons.deny(&[(person, until_ms)]).await });
+        self.tokens.revoke(person, until_ms);
+        let (redis, person) = (self.redis.clone(), person.clone());
+        tokio::spawn(async move { redis.publish_revocations(&[(person, until_ms)]).await });
     }
 
     /// Appends a staff action to the audit log.
-    pub(crate) fn deed(&self, who: &User, what: &str, why: Option<&str>) {
+    pub(crate) fn audit(&self, who: &User, what: &str, why: Option<&str>) {
         self.ports
             .journal
-            .note(records::deed(wall_ms(), who.id.as_str(), what, why));
+            .note(records::audit_entry(wall_ms(), who.id.as_str(), what, why));
     }
 
     /// Sends a chat message to the shard leader for sequencing.
     pub(crate) async fn chat(&self, auction: &AuctionId, line: ChatLine) -> Result<ChatLine, Problem> {
-        limited("chat", self.limits.chats.lock().take(&line.from, self.now_ms()))?;
+        check_quota("chat", self.limits.chats.lock().take(&line.from, self.now_ms()))?;
         let shard = self.routes.shard_of(auction);
         let chats = &self.ports.chats;
-        let said = self.routes.at_leader(shard, |node| {
+        let response = self.routes.at_leader(shard, |node| {
             let line = line.clone();
             async move {
                 match chats.say(node, auction, line).await {
                     // A rejection with a known code is final and must not be retried.
-                    Err(PortError::Refused(code)) => match (reason_of(&code), EdgeCode::of_chat(&code)) {
+                    Err(PortError::Refused(code)) => match (parse_reason(&code), EdgeCode::of_chat(&code)) {
                         (Some(reason), _) => Ok(Err(Problem::reason(reason))),
                         (None, Some(own)) => Ok(Err(Problem::edge(own))),
                         (None, None) => Err(PortError::Refused(code)),
@@ -458,34 +468,34 @@ impl State {
                 }
             }
         });
-        said.await.map_err(|why: GiveUp| Problem::from(why))?
+        response.await.map_err(|why: RouteError| Problem::from(why))?
     }
 }
 
 /// Parses a reason code returned by a port.
-pub(crate) fn reason_of(code: &str) -> Option<Reason> {
+pub(crate) fn parse_reason(code: &str) -> Option<Reason> {
     Reason::ALL.iter().copied().find(|r| r.code() == code)
 }
 
 tokio::task_local! {
     /// The remaining quota of the current HTTP request, for its `RateLimit` headers.
-    pub(crate) static RATE: std::cell::Cell<Option<(&'static str, Left)>>;
+    pub(crate) static REQUEST_QUOTA: std::cell::Cell<Option<(&'static str, Quota)>>;
 }
 
-fn limited(kind: &'static str, taken: Result<Left, u64>) -> Result<(), Problem> {
-    let left = taken.map_err(|wait_ms| {
+fn check_quota(kind: &'static str, result: Result<Quota, u64>) -> Result<(), Problem> {
+    let quota = result.map_err(|wait_ms| {
         metrics::limited(kind);
         Problem::rate(wait_ms)
     })?;
     // Unset for WebSocket frames, which have no headers.
-    let _ = RATE.try_with(|rate| rate.set(Some((kind, left))));
+    let _ = REQUEST_QUOTA.try_with(|rate| rate.set(Some((kind, quota))));
     Ok(())
 }
 
 /// One node's edge server. Cheap to clone.
 #[derive(Clone)]
 pub struct Edge {
-    state: Arc<State>,
+    state: Arc<AppState>,
 }
 
 impl Edge {
@@ -493,38 +503,38 @@ impl Edge {
     #[must_use]
     pub fn new(options: Options, ports: Ports) -> Edge {
         let ms = Duration::from_millis;
-        let routes = Routes::new(
+        let routes = ShardRouter::new(
             ports.shards.clone(),
             &*ports.map,
             ms(options.ask_ms),
             ms(options.deadline_ms),
         );
-        let state = State {
+        let state = AppState {
             tokens: Tokens::new(&options),
-            seals: Seals::new(&options),
-            post: Post::new(&options),
-            names: Names::default(),
-            said: Said::default(),
+            signer: Signer::new(&options),
+            push_sender: PushSender::new(&options),
+            names: NameCache::default(),
+            index_queue: IndexQueue::default(),
             providers: login::providers(&options.providers),
-            limits: Limits::new(&options, ports.commons.is_there()),
-            commons: ports.commons.clone(),
+            limits: RateLimits::new(&options, ports.commons.is_configured()),
+            redis: ports.commons.clone(),
             routes,
             rooms: Rooms::default(),
             draining: watch::channel(false).0,
             sockets: AtomicUsize::new(0),
             address_sockets: Mutex::default(),
-            listed: tokio::sync::Mutex::new(None),
-            over: Shared::default(),
-            gatherings: tokio::sync::Semaphore::new(PAGES),
-            searches: Searches::default(),
-            passing: Passing::default(),
-            scans: tokio::sync::Semaphore::new(1),
-            bodies: Mutex::default(),
+            active_list: tokio::sync::Mutex::new(None),
+            closed_pages: SingleFlight::default(),
+            page_permits: tokio::sync::Semaphore::new(MAX_CONCURRENT_PAGES),
+            searches: SearchCache::default(),
+            active_cache: ActiveCache::default(),
+            scan_permits: tokio::sync::Semaphore::new(1),
+            closed_bodies: Mutex::default(),
             uncleared: AtomicUsize::new(0),
-            images: tokio::sync::Semaphore::new(1),
-            recorded: Recorded::default(),
-            missed: Mutex::default(),
-            gates: Gates::default(),
+            restore_permits: tokio::sync::Semaphore::new(1),
+            recording_cache: RecordingCache::default(),
+            probe_warnings: Mutex::default(),
+            admission: AdmissionControl::default(),
             started: Instant::now(),
             options,
             ports,
@@ -553,8 +563,8 @@ impl Edge {
     /// Rotates the secrets: the first one signs, and all of them verify. Authenticated connections stay authenticated.
     pub fn replace_secrets(&self, secrets: &[Secret]) {
         self.state.tokens.replace(secrets);
-        self.state.seals.replace(secrets);
-        self.state.post.replace(secrets);
+        self.state.signer.replace(secrets);
+        self.state.push_sender.replace(secrets);
     }
 
     /// Number of open WebSockets.
@@ -565,15 +575,16 @@ impl Edge {
 
     /// Operator-facing warnings about degraded dependencies that the edge can run without for a while.
     #[must_use]
-    pub fn ails(&self) -> Vec<String> {
-        let (ports, missed) = (&self.state.ports, self.state.missed.lock().clone());
+    pub fn warnings(&self) -> Vec<String> {
+        let (ports, probes) = (&self.state.ports, self.state.probe_warnings.lock().clone());
         let archive = ports.archive.as_ref().and_then(archive::Archive::ails);
-        let is_apart = ports.goods.as_ref().is_some_and(|store| !store.is_shared());
-        let apart = is_apart && self.state.routes.map().nodes.len() > 1;
-        let apart = apart.then(|| APART.to_owned());
-        let ails = ports.commons.ails().into_iter().chain(archive).chain(apart);
-        ails.chain(missed)
-            .chain(crate::orders::settlement::ails(&self.state))
+        let is_local = ports.goods.as_ref().is_some_and(|store| !store.is_shared());
+        let unshared = is_local && self.state.routes.map().nodes.len() > 1;
+        let unshared = unshared.then(|| UNSHARED_STORE_WARNING.to_owned());
+        let warnings = ports.commons.warning().into_iter().chain(archive).chain(unshared);
+        warnings
+            .chain(probes)
+            .chain(crate::orders::settlement::warning(&self.state))
             .collect()
     }
 
@@ -587,8 +598,8 @@ impl Edge {
     /// rooms. Returns when all sockets are closed, or shortly after the drain period.
     pub async fn shutdown(&self) {
         self.state.draining.send_replace(true);
-        let patience = Instant::now() + Duration::from_millis(self.state.options.drain_ms + 1_500);
-        while self.sockets() > 0 && Instant::now() < patience {
+        let deadline = Instant::now() + Duration::from_millis(self.state.options.drain_ms + 1_500);
+        while self.sockets() > 0 && Instant::now() < deadline {
             time::sleep(Duration::from_millis(20)).await;
         }
         self.state.rooms.close_all();

@@ -30,7 +30,7 @@ impl Secret {
         let mut bytes = [0; 32];
         // `fill` fails only if the operating system has no random source.
         if SystemRandom::new().fill(&mut bytes).is_err() {
-            tracing::error!("the system gives no randomness: tokens will not outlive this process");
+            tracing::error!("the system random source failed; using a fallback for the token secret");
             bytes = rand::random();
         }
         Secret(bytes)

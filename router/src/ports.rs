@@ -4,7 +4,7 @@
 
 use crate::{
     recordings::Recording,
-    room::presence::{Crowd, Others},
+    room::presence::{PresenceReport, RemotePresence},
 };
 use archive::{Entry, Note, Place};
 use async_trait::async_trait;
@@ -72,13 +72,13 @@ pub trait Shards: Send + Sync + 'static {
 
     /// Returns a command's verdict if a local replica determines it regardless of what the leader has in flight: the
     /// command was already applied, or it is a bid that is definitively too low or too late. Must not block.
-    fn settled(&self, _shard: ShardId, _command: &Command) -> Option<Verdict> {
+    fn local_verdict(&self, _shard: ShardId, _command: &Command) -> Option<Verdict> {
         None
     }
 
     /// The leader's latest admission credit: the number of commands it can process within `lanes.lane_ms`. All edges
     /// together keep at most this many in flight. `None` if the leader has reported nothing.
-    fn drains(&self, _shard: ShardId) -> Option<u32> {
+    fn admission_credit(&self, _shard: ShardId) -> Option<u32> {
         None
     }
 
@@ -95,7 +95,7 @@ pub trait Shards: Send + Sync + 'static {
     async fn list(&self, node: NodeId, shard: ShardId) -> Result<Vec<AuctionView>, PortError>;
 
     /// Lists up to `limit` ids of closed auctions in `node`'s replica, sorted and starting after `after`.
-    async fn over(
+    async fn closed_ids(
         &self,
         node: NodeId,
         shard: ShardId,
@@ -124,12 +124,18 @@ pub trait Shards: Send + Sync + 'static {
     ) -> Result<Vec<Arc<auction::Event>>, PortError>;
 
     /// Runs an account command or query at the shard's leader. Safe to retry. The default has no accounts.
-    async fn person(&self, _node: NodeId, _shard: ShardId, _person: &Id, _wish: Wish) -> Result<Told, PortError> {
+    async fn account_command(
+        &self,
+        _node: NodeId,
+        _shard: ShardId,
+        _account: &Id,
+        _command: Wish,
+    ) -> Result<Told, PortError> {
         Err(PortError::NotFound)
     }
 
     /// Accounts with push subscriptions in the shards that this node leads.
-    fn listening(&self) -> Vec<Arc<Person>> {
+    fn push_subscribers(&self) -> Vec<Arc<Person>> {
         Vec::new()
     }
 
@@ -139,12 +145,12 @@ pub trait Shards: Send + Sync + 'static {
     }
 
     /// Applies the command, if any, at the shard's leader and returns the auction's order. The default has no orders.
-    async fn deal(
+    async fn order_command(
         &self,
         _node: NodeId,
         _shard: ShardId,
         _auction: &AuctionId,
-        _ask: Option<order::Ask>,
+        _command: Option<order::Ask>,
     ) -> Result<Ordered, PortError> {
         Ok(Err(Reason::NotFound))
     }
@@ -156,13 +162,13 @@ pub trait Shards: Send + Sync + 'static {
         _node: NodeId,
         _shard: ShardId,
         _auction: &AuctionId,
-        _ask: Option<goods::Ask>,
+        _command: Option<goods::Ask>,
     ) -> Result<goods::Shown, PortError> {
         Ok(Err(Reason::NotFound))
     }
 
     /// Unclaimed media jobs, according to this node's replicas.
-    fn undone(&self) -> Vec<Job> {
+    fn pending_jobs(&self) -> Vec<Job> {
         Vec::new()
     }
 
@@ -176,7 +182,7 @@ pub trait Shards: Send + Sync + 'static {
 
     /// Changes whenever a shard's clock deviates from its estimate (after a stall or a leader change), so that
     /// displayed countdowns can be corrected immediately.
-    fn clock_news(&self) -> watch::Receiver<u64>;
+    fn clock_changes(&self) -> watch::Receiver<u64>;
 
     /// The shard's leader, as far as this node knows.
     fn leader(&self, shard: ShardId) -> Option<NodeId>;
@@ -206,7 +212,7 @@ pub struct ChatLine {
     /// The message text.
     pub text: String,
     /// Set if this is a control event and not a message.
-    pub act: Option<ChatAct>,
+    pub act: Option<ChatEvent>,
     /// The message is a moderator's announcement.
     pub loud: bool,
     /// Unix time at the leader, or 0 if unknown.
@@ -214,17 +220,17 @@ pub struct ChatLine {
 }
 
 /// Reaction counts: heart, clap, fire, wow.
-pub type Felt = [u64; 4];
+pub type ReactionCounts = [u64; 4];
 
 /// A control event in the chat stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ChatAct {
+pub enum ChatEvent {
     /// The message at `(chat_epoch, cseq)` was deleted.
     Gone((u64, u64)),
     /// The current moderation settings.
     House(Arc<House>),
     /// Reaction totals across all viewers.
-    Felt(Felt),
+    Felt(ReactionCounts),
 }
 
 /// A chat moderation command.
@@ -283,8 +289,13 @@ pub trait Chats: Send + Sync + 'static {
     }
     /// Reports this edge's viewers and reactions, and returns the other edges' counts. Reactions are best effort and
     /// are lost while the shard has no leader.
-    async fn react(&self, _node: NodeId, _auction: &AuctionId, _crowd: Crowd) -> Result<Others, PortError> {
-        Ok(Others::default())
+    async fn react(
+        &self,
+        _node: NodeId,
+        _auction: &AuctionId,
+        _report: PresenceReport,
+    ) -> Result<RemotePresence, PortError> {
+        Ok(RemotePresence::default())
     }
     /// Streams the messages after `(chat_epoch, cseq)`, history first. Ends when the node fails.
     async fn follow(
@@ -421,7 +432,7 @@ pub struct AdminChange {
 
 /// A backup of one shard.
 #[derive(Clone, Debug)]
-pub struct AdminImage {
+pub struct ShardBackup {
     /// The backup's metadata.
     pub head: serde_json::Value,
     /// The shard's state. `None` in a dry run.
@@ -430,7 +441,7 @@ pub struct AdminImage {
 
 /// A request to restore or unsafely recover a shard on this node.
 #[derive(Clone, Debug)]
-pub struct AdminFounding {
+pub struct RestoreRequest {
     /// The shard.
     pub shard: ShardId,
     /// The operator, for the audit log.
@@ -481,7 +492,7 @@ pub trait Admin: Send + Sync + 'static {
         None
     }
     /// Plans a change of the map and, unless it is a dry run, stores it. An error holds the reason for the rejection.
-    async fn change(&self, _ask: AdminChange) -> Result<serde_json::Value, serde_json::Value> {
+    async fn change(&self, _request: AdminChange) -> Result<serde_json::Value, serde_json::Value> {
         Err(serde_json::Value::Null)
     }
     /// Transfers a shard's leadership. Returns the new leader or the reason for the rejection.
@@ -489,7 +500,7 @@ pub trait Admin: Send + Sync + 'static {
         &self,
         _shard: ShardId,
         _to: Option<NodeId>,
-        _ask: AdminTransfer,
+        _request: AdminTransfer,
     ) -> Result<NodeId, serde_json::Value> {
         Err(serde_json::Value::Null)
     }
@@ -498,12 +509,12 @@ pub trait Admin: Send + Sync + 'static {
         serde_json::Value::Null
     }
     /// Backs up a shard that this node leads. A dry run returns only the metadata.
-    async fn image(&self, _shard: ShardId, _who: &str, _dry_run: bool) -> Result<AdminImage, serde_json::Value> {
+    async fn image(&self, _shard: ShardId, _who: &str, _dry_run: bool) -> Result<ShardBackup, serde_json::Value> {
         Err(serde_json::Value::Null)
     }
     /// Restores or recovers a shard on this node. The operation continues if the stream is dropped. The last item is
     /// `Done` or `Refused`.
-    fn found(&self, _ask: AdminFounding) -> BoxStream<'static, AdminStep> {
+    fn restore(&self, _request: RestoreRequest) -> BoxStream<'static, AdminStep> {
         Box::pin(futures_util::stream::once(async {
             AdminStep::Refused(serde_json::Value::Null)
         }))

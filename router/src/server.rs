@@ -3,7 +3,9 @@
 //! It replaces `axum::serve` to add a header timeout against slow or silent clients (Slowloris) and a connection limit
 //! that applies before memory is allocated. Accept errors, such as running out of file descriptors, never end the loop.
 
-use crate::{admin::dependency_probe, edge::State, item_media::worker, metrics, orders::settlement, push, redis_state};
+use crate::{
+    admin::dependency_probe, edge::AppState, item_media::worker, metrics, orders::settlement, push, redis_state,
+};
 use axum::{Router, extract::ConnectInfo, extract::Request};
 use hyper::body::Incoming;
 use hyper_util::{
@@ -28,14 +30,14 @@ use tokio::{
 use tower::ServiceExt;
 
 /// Interval and timeout of HTTP/2 keep-alive pings.
-const PING: Duration = Duration::from_secs(30);
+const KEEP_ALIVE: Duration = Duration::from_secs(30);
 
 /// Backoff after a failed accept, because causes such as `EMFILE` persist for a while.
-const AGAIN: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
-pub(crate) async fn serve(state: &Arc<State>, listener: TcpListener, app: Router) -> io::Result<()> {
+pub(crate) async fn serve(state: &Arc<AppState>, listener: TcpListener, app: Router) -> io::Result<()> {
     let options = &state.options;
-    look_round(state);
+    spawn_background_tasks(state);
     let mut http = auto::Builder::new(TokioExecutor::new());
     let head = Duration::from_millis(options.head_ms);
     http.http1()
@@ -44,9 +46,9 @@ pub(crate) async fn serve(state: &Arc<State>, listener: TcpListener, app: Router
         .max_buf_size(options.head_max);
     http.http2()
         .timer(TokioTimer::new())
-        .keep_alive_interval(PING)
-        .keep_alive_timeout(PING);
-    let room = Arc::new(Semaphore::new(options.connections_max));
+        .keep_alive_interval(KEEP_ALIVE)
+        .keep_alive_timeout(KEEP_ALIVE);
+    let permits = Arc::new(Semaphore::new(options.connections_max));
     let graceful = GracefulShutdown::new();
     let mut draining = state.draining.subscribe();
     loop {
@@ -57,24 +59,24 @@ pub(crate) async fn serve(state: &Arc<State>, listener: TcpListener, app: Router
         let (stream, peer) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                tracing::warn!(%error, "a connection could not be accepted");
-                time::sleep(AGAIN).await;
+                tracing::warn!(%error, "failed to accept a connection");
+                time::sleep(ACCEPT_BACKOFF).await;
                 continue;
             }
         };
-        let Ok(permit) = room.clone().try_acquire_owned() else {
+        let Ok(permit) = permits.clone().try_acquire_owned() else {
             metrics::connection("turned_away");
             continue;
         };
         metrics::connection("accepted");
-        let asked = Arc::new(AtomicBool::new(false));
-        let app = service(&app, peer, asked.clone());
+        let got_request = Arc::new(AtomicBool::new(false));
+        let app = service(&app, peer, got_request.clone());
         let connection = http.serve_connection_with_upgrades(TokioIo::new(nodelay(stream)), app);
         let connection = graceful.watch(connection.into_owned());
         // Hyper's header timeout starts only at the first byte.
-        let silence = async move {
+        let idle_timeout = async move {
             time::sleep(head).await;
-            if asked.load(Ordering::Relaxed) {
+            if got_request.load(Ordering::Relaxed) {
                 std::future::pending::<()>().await;
             }
         };
@@ -82,24 +84,24 @@ pub(crate) async fn serve(state: &Arc<State>, listener: TcpListener, app: Router
             tokio::select! {
                 // Fails whenever a client disconnects abruptly, which is not worth logging.
                 _ = connection => {}
-                () = silence => metrics::connection("silent"),
+                () = idle_timeout => metrics::connection("silent"),
             }
             drop(permit);
         });
     }
     drop(listener);
     // A busy connection must not delay shutdown indefinitely.
-    let patience = Duration::from_millis(options.drain_ms + options.deadline_ms);
-    if time::timeout(patience, graceful.shutdown()).await.is_err() {
-        tracing::warn!("connections were cut off: they outlasted the drain");
+    let grace = Duration::from_millis(options.drain_ms + options.deadline_ms);
+    if time::timeout(grace, graceful.shutdown()).await.is_err() {
+        tracing::warn!("closing connections that outlasted the drain timeout");
     }
     Ok(())
 }
 
 /// Spawns the tasks that run for the lifetime of the edge.
-fn look_round(state: &Arc<State>) {
-    let push_look = Duration::from_millis(state.options.push_look_ms);
-    tokio::spawn(push::run(Arc::downgrade(state), push_look));
+fn spawn_background_tasks(state: &Arc<AppState>) {
+    let push_interval = Duration::from_millis(state.options.push_look_ms);
+    tokio::spawn(push::run(Arc::downgrade(state), push_interval));
     if let Some(goods) = state.ports.goods.clone() {
         // Presign once to learn the bucket's origin, which the CSP must allow before a page uploads to it.
         tokio::spawn(async move { goods.door("none", 0).await });
@@ -107,14 +109,14 @@ fn look_round(state: &Arc<State>) {
     }
     tokio::spawn(dependency_probe::run(Arc::downgrade(state)));
     tokio::spawn(settlement::run(Arc::downgrade(state)));
-    if state.commons.is_there() {
+    if state.redis.is_configured() {
         tokio::spawn(redis_state::run(Arc::downgrade(state)));
     }
 }
 
 fn nodelay(stream: TcpStream) -> TcpStream {
     if let Err(error) = stream.set_nodelay(true) {
-        tracing::debug!(%error, "TCP_NODELAY was not set");
+        tracing::debug!(%error, "failed to set TCP_NODELAY");
     }
     stream
 }
@@ -123,7 +125,7 @@ fn nodelay(stream: TcpStream) -> TcpStream {
 fn service(
     app: &Router,
     peer: SocketAddr,
-    asked: Arc<AtomicBool>,
+    got_request: Arc<AtomicBool>,
 ) -> impl hyper::service::Service<
     Request<Incoming>,
     Response = axum::response::Response,
@@ -134,7 +136,7 @@ fn service(
 + 'static {
     let app = app.clone();
     TowerToHyperService::new(tower::service_fn(move |mut request: Request<Incoming>| {
-        asked.store(true, Ordering::Relaxed);
+        got_request.store(true, Ordering::Relaxed);
         request.extensions_mut().insert(ConnectInfo(peer));
         app.clone().oneshot(request.map(axum::body::Body::new))
     }))

@@ -117,7 +117,7 @@ impl Value for Option<IpAddr> {
 impl Value for router::Proxies {
     const KIND: &'static str = "addresses and networks";
     fn parse(text: &str) -> Result<router::Proxies, String> {
-        text.parse().map_err(|bad: router::NoNetwork| bad.to_string())
+        text.parse().map_err(|bad: router::InvalidNetwork| bad.to_string())
     }
 }
 

@@ -13,7 +13,7 @@ use auction::{
 use placement::ShardId;
 use proto::shard::v1 as pb;
 use raft_store::codec::{BadWire, Wire as _, actor};
-use router::ports::{ChatAct, ChatLine, ChatOrder, Felt};
+use router::ports::{ChatEvent, ChatLine, ChatOrder, ReactionCounts};
 use std::sync::Arc;
 
 /// A reply as a frame.
@@ -333,12 +333,12 @@ pub(super) fn jobs_from(reply: pb::JobsReply) -> Result<Vec<Job>, BadWire> {
 }
 
 /// What was felt; kinds that this build doesn't know are left out.
-pub(super) fn felt_from(felt: &pb::Felt) -> Felt {
+pub(super) fn felt_from(felt: &pb::Felt) -> ReactionCounts {
     std::array::from_fn(|kind| felt.counts.get(kind).copied().unwrap_or(0))
 }
 
 /// The same, for a peer.
-pub(super) fn felt_to(felt: Felt) -> pb::Felt {
+pub(super) fn felt_to(felt: ReactionCounts) -> pb::Felt {
     pb::Felt { counts: felt.to_vec() }
 }
 
@@ -397,14 +397,14 @@ pub(super) fn listed_from(reply: pb::ListedReply) -> Vec<Vec<Entry>> {
 pub(super) fn line_to(line: ChatLine) -> pb::Line {
     use pb::line::Act;
     let gone_epoch = match line.act {
-        Some(ChatAct::Gone((epoch, _))) => epoch,
+        Some(ChatEvent::Gone((epoch, _))) => epoch,
         _ => 0,
     };
     let act = line.act.map(|act| match act {
-        ChatAct::Gone((_, cseq)) => Act::Gone(cseq),
+        ChatEvent::Gone((_, cseq)) => Act::Gone(cseq),
         // Whose room it is goes without saying: whoever follows asked for it.
-        ChatAct::House(house) => Act::House((house.seller.clone(), (*house).clone()).to_proto()),
-        ChatAct::Felt(felt) => Act::Felt(felt_to(felt)),
+        ChatEvent::House(house) => Act::House((house.seller.clone(), (*house).clone()).to_proto()),
+        ChatEvent::Felt(felt) => Act::Felt(felt_to(felt)),
     });
     pb::Line {
         chat_epoch: line.chat_epoch,
@@ -431,10 +431,10 @@ pub(super) fn line_from(frame: pb::Line) -> Result<ChatLine, BadWire> {
             } else {
                 frame.gone_epoch
             };
-            Some(ChatAct::Gone((epoch, cseq)))
+            Some(ChatEvent::Gone((epoch, cseq)))
         }
-        Some(Act::House(house)) => Some(ChatAct::House(Arc::new(<(AuctionId, House)>::from_proto(house)?.1))),
-        Some(Act::Felt(felt)) => Some(ChatAct::Felt(felt_from(&felt))),
+        Some(Act::House(house)) => Some(ChatEvent::House(Arc::new(<(AuctionId, House)>::from_proto(house)?.1))),
+        Some(Act::Felt(felt)) => Some(ChatEvent::Felt(felt_from(&felt))),
     };
     Ok(ChatLine {
         chat_epoch: frame.chat_epoch,

@@ -10,7 +10,7 @@
 //! and a node pair has one place where commands queue, with one bound. Full means `Busy`, said at once.
 //!
 //! When the stream breaks, everything that waited on it becomes `Unknown`: it may have been judged. The next command
-//! opens a new stream; there is no backoff here since `route` asks elsewhere first.
+//! opens a new stream; there is no backoff here since `routing` asks elsewhere first.
 //!
 //! Deliberately absent: retries, deadlines per command (the caller's: dropping the future of `submit` is enough).
 

@@ -14,8 +14,8 @@ use futures_util::stream::BoxStream;
 use placement::ShardId;
 use proto::cluster::v1::StatusReply;
 use router::{
-    crowd::{Crowd, Others},
     ports::{ChatLine, ChatOrder, Freshness, PortError},
+    presence::{PresenceReport, RemotePresence},
 };
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -150,8 +150,13 @@ pub(crate) trait Chatroom: Send + Sync + 'static {
         Ok(Vec::new())
     }
     /// Takes what an edge says of its viewers, and tells it of the others.
-    fn react(&self, _shard: ShardId, _auction: &AuctionId, _crowd: Crowd) -> Result<Others, PortError> {
-        Ok(Others::default())
+    fn react(
+        &self,
+        _shard: ShardId,
+        _auction: &AuctionId,
+        _crowd: PresenceReport,
+    ) -> Result<RemotePresence, PortError> {
+        Ok(RemotePresence::default())
     }
     /// Says a line.
     async fn say(&self, shard: ShardId, auction: &AuctionId, line: ChatLine) -> Result<ChatLine, PortError>;

@@ -7,7 +7,7 @@
 //!                  -> pings                 -->  server -> Local::readings        A follows B's clocks
 //! ```
 //!
-//! Nothing here decides where to ask or whether to ask again: the edge's `route` does, since it knows which answers are
+//! Nothing here decides where to ask or whether to ask again: the edge's `routing` does, since it knows which answers are
 //! final. A transport that fails says `Unknown` for a command (it may have been judged) and `Unreachable` for the rest.
 //!
 //! Deliberately absent: Raft traffic (raft-store has its own streams, so that a burst of bids never delays a vote) and

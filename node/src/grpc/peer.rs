@@ -19,8 +19,8 @@ use proto::cluster::v1::{StatusReply, StatusRequest, StopRequest};
 use proto::shard::v1::{self as pb, chats_client::ChatsClient, shards_client::ShardsClient};
 use raft_store::{Dial, codec::Wire as _};
 use router::{
-    crowd::{Crowd, Others, Sketch},
     ports::{ChatLine, ChatOrder, Freshness, PortError},
+    presence::{HyperLogLog, PresenceReport, RemotePresence},
 };
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -291,7 +291,12 @@ impl Peer {
     }
 
     /// What this edge says of an auction's viewers.
-    pub(crate) async fn react(&self, shard: ShardId, auction: &AuctionId, crowd: Crowd) -> Result<Others, PortError> {
+    pub(crate) async fn react(
+        &self,
+        shard: ShardId,
+        auction: &AuctionId,
+        crowd: PresenceReport,
+    ) -> Result<RemotePresence, PortError> {
         let request = self.ask(pb::ReactRequest {
             shard: shard.0,
             auction: auction.into(),
@@ -302,9 +307,9 @@ impl Peer {
         });
         let told = ChatsClient::new(self.channel.clone()).react(request).await;
         let told = told.map_err(|s| self.failed(&s))?.into_inner();
-        Ok(Others {
+        Ok(RemotePresence {
             viewers: told.viewers,
-            came: Sketch::from(&*told.came),
+            came: HyperLogLog::from(&*told.came),
         })
     }
 

@@ -14,8 +14,8 @@ use proto::cluster::v1::{StatusReply, StatusRequest, StopReply, StopRequest};
 use proto::shard::v1::{self as pb, chats_server::Chats, shards_server::Shards};
 use raft_store::codec::Wire as _;
 use router::{
-    crowd::{Crowd, Sketch},
     ports::{Freshness, PortError},
+    presence::{HyperLogLog, PresenceReport},
 };
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -316,11 +316,11 @@ impl Chats for ChatsService {
 
     async fn react(&self, request: Request<pb::ReactRequest>) -> Result<Response<pb::ReactReply>, Status> {
         let request = request.into_inner();
-        let crowd = Crowd {
+        let crowd = PresenceReport {
             edge: NodeId(request.edge),
             felt: frames::felt_from(&request.felt.unwrap_or_default()),
             viewers: request.viewers,
-            came: Sketch::from(&*request.came),
+            came: HyperLogLog::from(&*request.came),
         };
         let auction = auction(&request.auction)?;
         let others = self.0.react(ShardId(request.shard), &auction, crowd).map_err(status)?;

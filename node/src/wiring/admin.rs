@@ -10,7 +10,9 @@ use futures_util::stream::BoxStream;
 use placement::{ClusterMap, NodeId, Refusal, ShardId, plan::MOVED_FOR_MS};
 use proto::cluster::v1::{Replica, StatusReply, Stream};
 use raft_store::{Ask, Host, SteerError};
-use router::ports::{Admin, AdminChange, AdminFounding, AdminImage, AdminStep, AdminTransfer, PortError, Shards as _};
+use router::ports::{
+    Admin, AdminChange, AdminStep, AdminTransfer, PortError, RestoreRequest, ShardBackup, Shards as _,
+};
 use serde_json::{Value, json};
 use sfu::Media;
 use std::collections::BTreeMap;
@@ -395,11 +397,11 @@ impl Admin for AdminPort {
         admin_json::versions(&AdminPort::versions(self).await)
     }
 
-    async fn image(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<AdminImage, Value> {
+    async fn image(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, Value> {
         self.image_told(shard, who, dry_run).await
     }
 
-    fn found(&self, ask: AdminFounding) -> BoxStream<'static, AdminStep> {
+    fn restore(&self, ask: RestoreRequest) -> BoxStream<'static, AdminStep> {
         self.founding(ask)
     }
 

@@ -260,7 +260,7 @@ impl Archivist {
         let deal = order.map(|order| Deal {
             to: String::from(&order.to),
             changed_ms: order.changed_ms,
-            body: router::past::order(&view, &order),
+            body: router::records::order(&view, &order),
         });
         let seen = Seen {
             auction: String::from(&id),
@@ -278,11 +278,11 @@ impl Archivist {
                 .filter(|event| event.seq == 1)
                 .and_then(|first| Some((first.at_ms?, first.ct.0))),
             held_ms: events.iter().map(held).sum(),
-            body: router::past::auction(&view, shard.0),
+            body: router::records::auction(&view, shard.0),
             bidders,
             events: events
                 .iter()
-                .map(|event| (event.seq, router::past::event(event)))
+                .map(|event| (event.seq, router::records::event(event)))
                 .collect(),
             deal,
         };
@@ -322,7 +322,7 @@ pub(crate) async fn note_deeds(mut map: watch::Receiver<Arc<ClusterMap>>, journa
     loop {
         let newest = map.borrow_and_update().clone();
         for said in newest.steering.said.iter().filter(|said| said.version > noted) {
-            let note = router::past::deed(said.at_ms, &said.who, &said.what, said.why.as_deref());
+            let note = router::records::audit_entry(said.at_ms, &said.who, &said.what, said.why.as_deref());
             journal.note(Note {
                 id: format!("map-{}", said.version),
                 ..note

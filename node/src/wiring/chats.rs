@@ -15,10 +15,10 @@ use auction::{
 };
 use futures_util::stream::BoxStream;
 use placement::{ClusterMap, NodeId, ShardId};
-use router::chat::{ChatRefusal, Hall, Rules};
-use router::crowd::{Crowd, Others};
-use router::past;
+use router::chat::{ChatRefusal, ChatRegistry, Rules};
 use router::ports::{ChatLine, ChatOrder, Chats, PortError};
+use router::presence::{PresenceReport, RemotePresence};
+use router::records;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -28,7 +28,7 @@ pub(crate) struct ChatPort {
     /// This node.
     pub(crate) me: NodeId,
     /// Desks of this node.
-    pub(crate) hall: Hall,
+    pub(crate) hall: ChatRegistry,
     /// This node's shards: they have the rooms' rules.
     pub(crate) local: Arc<dyn Local>,
     /// Who leads what.
@@ -71,9 +71,10 @@ impl ChatPort {
 
     fn take_back(&self, shard: ShardId, epoch: u64, auction: &AuctionId, actor: &Actor, place: (u64, u64)) -> Ruled {
         let house = self.kept(shard, auction, actor)?;
-        let gone = self.hall.take_back(auction, epoch, place, &actor.id);
+        let gone = self.hall.delete(auction, epoch, place, &actor.id);
         let gone = gone.ok_or(Reason::Stale)?;
-        self.journal.note(past::said(auction, &gone, Some(&actor.id)));
+        self.journal
+            .note(records::chat_message(auction, &gone, Some(&actor.id)));
         Ok(house)
     }
 
@@ -83,7 +84,7 @@ impl ChatPort {
             at_ms: self.local.wall_ms(),
             ..line.clone()
         };
-        let said = self.hall.say(auction, epoch, line, &Rules::default());
+        let said = self.hall.post(auction, epoch, line, &Rules::default());
         let said = said.map_err(|refusal| match refusal {
             ChatRefusal::Rate => Reason::Rate,
             _ => Reason::Invalid,
@@ -94,8 +95,8 @@ impl ChatPort {
 
     /// Writes down what was said. Whoever finds it in the chat finds it among what its sender said, too.
     fn note(&self, auction: &AuctionId, said: &ChatLine) {
-        let own = past::own(auction, said);
-        let notes = own.into_iter().chain([past::said(auction, said, None)]);
+        let own = records::own_chat_message(auction, said);
+        let notes = own.into_iter().chain([records::chat_message(auction, said, None)]);
         notes.for_each(|note| self.journal.note(note));
     }
 
@@ -109,16 +110,16 @@ impl ChatPort {
 impl Chatroom for ChatPort {
     async fn say(&self, shard: ShardId, auction: &AuctionId, line: ChatLine) -> Result<ChatLine, PortError> {
         let epoch = self.epoch(shard)?;
-        self.hall.recall(auction, epoch).await;
+        self.hall.load_history(auction, epoch).await;
         let house = self.local.house(shard, auction);
         // What isn't there can't be talked about.
         let house = house.map_err(|reason| PortError::Refused(reason.code().into()))?;
         let at_ms = self.local.wall_ms();
         let mut rules = Rules::of(&house, &line, &self.banned, at_ms);
-        rules.quiet |= self.local.bars(shard, auction, &line.from);
+        rules.muted |= self.local.bars(shard, auction, &line.from);
         let placed = self
             .hall
-            .say(auction, epoch, ChatLine { at_ms, ..line }, &rules)
+            .post(auction, epoch, ChatLine { at_ms, ..line }, &rules)
             .map_err(|refusal| PortError::Refused(refusal.to_string()))?;
         self.note(auction, &placed);
         Ok(placed)
@@ -136,12 +137,12 @@ impl Chatroom for ChatPort {
 
     async fn order(&self, shard: ShardId, order: ChatOrder) -> Result<Ruled, PortError> {
         let epoch = self.epoch(shard)?;
-        self.hall.recall(order.auction(), epoch).await;
+        self.hall.load_history(order.auction(), epoch).await;
         let ruled = match &order {
             ChatOrder::House(ask) => {
                 let ruled = self.local.order(shard, ask.clone()).await?;
                 if let Ok(house) = &ruled {
-                    self.hall.ruled(&ask.auction, epoch, house.clone());
+                    self.hall.publish_settings(&ask.auction, epoch, house.clone());
                 }
                 ruled
             }
@@ -149,13 +150,13 @@ impl Chatroom for ChatPort {
             ChatOrder::Announce { auction, actor, line } => self.announce(shard, epoch, auction, actor, line),
         };
         if let Ok(house) = &ruled {
-            let notes = past::kept(&order, house, self.local.wall_ms());
+            let notes = records::moderation(&order, house, self.local.wall_ms());
             notes.into_iter().for_each(|note| self.journal.note(note));
         }
         Ok(ruled)
     }
 
-    fn react(&self, shard: ShardId, auction: &AuctionId, crowd: Crowd) -> Result<Others, PortError> {
+    fn react(&self, shard: ShardId, auction: &AuctionId, crowd: PresenceReport) -> Result<RemotePresence, PortError> {
         Ok(self.hall.react(auction, self.epoch(shard)?, &crowd))
     }
 
@@ -166,7 +167,7 @@ impl Chatroom for ChatPort {
         after: Option<(u64, u64)>,
     ) -> Result<BoxStream<'static, ChatLine>, PortError> {
         let (epoch, house) = (self.epoch(shard)?, self.local.house(shard, auction).ok());
-        self.hall.recall(auction, epoch).await;
+        self.hall.load_history(auction, epoch).await;
         Ok(self.hall.follow(auction, epoch, after, house))
     }
 }
@@ -215,7 +216,12 @@ impl Chats for ChatPort {
         self.peers.get(node)?.order(shard, order).await
     }
 
-    async fn react(&self, node: NodeId, auction: &AuctionId, crowd: Crowd) -> Result<Others, PortError> {
+    async fn react(
+        &self,
+        node: NodeId,
+        auction: &AuctionId,
+        crowd: PresenceReport,
+    ) -> Result<RemotePresence, PortError> {
         let shard = self.shard(auction);
         if node == self.me {
             return Chatroom::react(self, shard, auction, crowd);

@@ -12,7 +12,7 @@ use futures_util::stream::{BoxStream, StreamExt as _};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1 as pb;
 use raft_store::{ImageError, ReadError, RefoundError, Source, Weighed};
-use router::ports::{AdminFounding, AdminImage, AdminStep};
+use router::ports::{AdminStep, RestoreRequest, ShardBackup};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -131,9 +131,9 @@ impl AdminPort {
     }
 
     /// The same, for the edge.
-    pub(super) async fn image_told(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<AdminImage, Value> {
+    pub(super) async fn image_told(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, Value> {
         match self.image(shard, who, dry_run).await {
-            Ok((head, body)) => Ok(AdminImage {
+            Ok((head, body)) => Ok(ShardBackup {
                 head: admin_json::image(&head),
                 body: (!dry_run).then_some(body),
             }),
@@ -150,11 +150,11 @@ impl AdminPort {
     }
 
     /// A founding, step by step to its end.
-    pub(super) fn founding(&self, ask: AdminFounding) -> BoxStream<'static, AdminStep> {
+    pub(super) fn founding(&self, ask: RestoreRequest) -> BoxStream<'static, AdminStep> {
         let (steps, told) = mpsc::channel(STEPS);
         let (host, me, map) = (self.host.clone(), self.shards.me, self.map.clone());
         let left = self.left(ask.shard);
-        let AdminFounding {
+        let RestoreRequest {
             shard,
             who,
             force,

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use placement::ClusterMap;
 use router::ports::{Freshness, PortError, Recordings, Shards as _};
-use router::recording::{Init, Mark, Piece, Recording};
+use router::recordings::{Init, Mark, Recording, Segment};
 use sfu::record::Stamps;
 use sfu::record::manifest::{Entry, Manifest};
 use std::io;
@@ -109,8 +109,8 @@ fn port_error(error: object_store::Error) -> PortError {
     }
 }
 
-fn piece(entry: Entry) -> Piece {
-    Piece {
+fn piece(entry: Entry) -> Segment {
+    Segment {
         name: entry.name,
         init: entry.init,
         start_us: entry.start_us,

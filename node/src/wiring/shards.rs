@@ -54,11 +54,11 @@ impl Shards for ShardPort {
         }
     }
 
-    fn settled(&self, shard: ShardId, command: &Command) -> Option<Verdict> {
+    fn local_verdict(&self, shard: ShardId, command: &Command) -> Option<Verdict> {
         self.local.settled(shard, command)
     }
 
-    fn drains(&self, shard: ShardId) -> Option<u32> {
+    fn admission_credit(&self, shard: ShardId) -> Option<u32> {
         self.clocks.drains(shard)
     }
 
@@ -88,7 +88,7 @@ impl Shards for ShardPort {
         self.peers.get(node)?.list(shard).await
     }
 
-    async fn over(
+    async fn closed_ids(
         &self,
         node: NodeId,
         shard: ShardId,
@@ -128,14 +128,14 @@ impl Shards for ShardPort {
         self.peers.get(node)?.events(shard, auction, after, limit).await
     }
 
-    async fn person(&self, node: NodeId, shard: ShardId, person: &Id, wish: Wish) -> Result<Told, PortError> {
+    async fn account_command(&self, node: NodeId, shard: ShardId, person: &Id, wish: Wish) -> Result<Told, PortError> {
         if node == self.me {
             return self.local.person(shard, person.clone(), wish).await;
         }
         self.peers.get(node)?.person(shard, person, wish).await
     }
 
-    async fn deal(
+    async fn order_command(
         &self,
         node: NodeId,
         shard: ShardId,
@@ -148,7 +148,7 @@ impl Shards for ShardPort {
         self.peers.get(node)?.deal(shard, auction, ask).await
     }
 
-    fn undone(&self) -> Vec<Job> {
+    fn pending_jobs(&self) -> Vec<Job> {
         self.local.undone()
     }
 
@@ -172,7 +172,7 @@ impl Shards for ShardPort {
         self.peers.get(node)?.goods(shard, auction, ask).await
     }
 
-    fn listening(&self) -> Vec<Arc<Person>> {
+    fn push_subscribers(&self) -> Vec<Arc<Person>> {
         self.local.listening()
     }
 
@@ -184,7 +184,7 @@ impl Shards for ShardPort {
         self.clocks.read(shard, self.clocks.mono())
     }
 
-    fn clock_news(&self) -> watch::Receiver<u64> {
+    fn clock_changes(&self) -> watch::Receiver<u64> {
         self.clocks.news()
     }
 

@@ -1,14 +1,15 @@
-//! Which auctions have to do with whom, for people's own lists.
+//! Maintains each user's index of the auctions they bid on or sell.
 //!
 //! ```text
-//!   a bid is accepted --> said here? --no--> queue --> the person's account, in its own shard
+//!   bid accepted --> already sent? --no--> queue --> the user's account, in its own shard
 //! ```
 //!
-//! It is beside the bid: nobody waits for it, and a bid that finds the queue full is as good as any. Each edge says a tie once, as far as it
-//! remembers; the account doesn't mind to hear it again. What can't be said in `TRIES` goes is forgotten here, so that the next bid says it.
+//! Updates are asynchronous and best effort: a full queue never delays or fails a bid. They are idempotent, and each
+//! edge deduplicates the ones it remembers. After `MAX_ATTEMPTS` failures an update is forgotten, so that the next bid
+//! sends it again.
 
-use super::name_cache::is_member;
-use crate::{edge::State, metrics, util::bounded::make_room};
+use super::name_cache::is_registered;
+use crate::{edge::AppState, metrics, util::bounded::make_room};
 use auction::{
     AuctionId, Id,
     people::{Ties, Wish},
@@ -21,83 +22,81 @@ use std::{
 };
 use tokio::sync::mpsc;
 
-/// Ties that wait to be said.
-const WAITING_MAX: usize = 4_096;
-/// Ties that are remembered as said.
+const QUEUE_CAPACITY: usize = 4_096;
+/// Size of the deduplication cache.
 const SAID_MAX: usize = 100_000;
-/// How often one is tried.
-const TRIES: u32 = 5;
+const MAX_ATTEMPTS: u32 = 5;
 
-type Tie = (Id, AuctionId, Ties);
+type IndexUpdate = (Id, AuctionId, Ties);
 
-/// What this edge has said, and what it is about to.
+/// Deduplicates and queues index updates.
 #[derive(Default)]
-pub(crate) struct Said {
-    known: Mutex<HashMap<(Id, AuctionId), Ties>>,
-    queue: OnceLock<mpsc::Sender<Tie>>,
+pub(crate) struct IndexQueue {
+    sent: Mutex<HashMap<(Id, AuctionId), Ties>>,
+    queue: OnceLock<mpsc::Sender<IndexUpdate>>,
 }
 
-impl State {
-    /// An auction has to do with somebody. Guests have no account to remember it.
-    pub(crate) fn tie(self: &Arc<Self>, who: &Id, auction: &AuctionId, tie: Ties) {
-        if !is_member(who) {
+impl AppState {
+    /// Adds an auction to a user's index. Guests have no account and are skipped.
+    pub(crate) fn index_auction(self: &Arc<Self>, user: &Id, auction: &AuctionId, tie: Ties) {
+        if !is_registered(user) {
             return;
         }
-        let key = (who.clone(), auction.clone());
+        let key = (user.clone(), auction.clone());
         {
-            let mut known = self.said.known.lock();
-            if known.get(&key).is_some_and(|said| said.any(tie)) {
+            let mut sent = self.index_queue.sent.lock();
+            if sent.get(&key).is_some_and(|ties| ties.any(tie)) {
                 return;
             }
-            make_room(&mut known, SAID_MAX, |_| false);
-            let said = known.get(&key).map_or(0, |said| said.0);
-            known.insert(key.clone(), Ties(said | tie.0));
+            make_room(&mut sent, SAID_MAX, |_| false);
+            let earlier = sent.get(&key).map_or(0, |ties| ties.0);
+            sent.insert(key.clone(), Ties(earlier | tie.0));
         }
-        let queue = self.said.queue.get_or_init(|| {
-            let (queue, waiting) = mpsc::channel(WAITING_MAX);
-            tokio::spawn(say(Arc::downgrade(self), waiting));
+        let queue = self.index_queue.queue.get_or_init(|| {
+            let (queue, updates) = mpsc::channel(QUEUE_CAPACITY);
+            tokio::spawn(send_updates(Arc::downgrade(self), updates));
             queue
         });
         if queue.try_send((key.0.clone(), key.1.clone(), tie)).is_err() {
-            metrics::tie("full");
-            self.said.known.lock().remove(&key);
+            metrics::index_update("full");
+            self.index_queue.sent.lock().remove(&key);
         }
     }
 
-    /// An auction is no more. Should this get lost: lists leave out what isn't there.
-    pub(crate) fn untie(self: &Arc<Self>, who: Id, auction: AuctionId) {
-        if is_member(&who) {
+    /// Removes a deleted auction from a user's index. A lost update is harmless, because lists skip missing auctions.
+    pub(crate) fn unindex_auction(self: &Arc<Self>, user: Id, auction: AuctionId) {
+        if is_registered(&user) {
             let (state, add, drop) = (self.clone(), Ties::default(), Ties(u8::MAX));
-            tokio::spawn(async move { state.person(&who, Wish::Note { auction, add, drop }).await });
+            tokio::spawn(async move { state.account_command(&user, Wish::Note { auction, add, drop }).await });
         }
     }
 }
 
-async fn say(state: std::sync::Weak<State>, mut waiting: mpsc::Receiver<Tie>) {
-    while let Some((who, auction, add)) = waiting.recv().await {
+async fn send_updates(state: std::sync::Weak<AppState>, mut updates: mpsc::Receiver<IndexUpdate>) {
+    while let Some((user, auction, add)) = updates.recv().await {
         let Some(state) = state.upgrade() else { return };
-        let mut said = false;
-        for attempt in 1..=TRIES {
-            let wish = Wish::Note {
+        let mut done = false;
+        for attempt in 1..=MAX_ATTEMPTS {
+            let command = Wish::Note {
                 auction: auction.clone(),
                 add,
                 drop: Ties::default(),
             };
-            match state.person(&who, wish).await {
-                Ok(_) => said = true,
-                // Whoever erased their account meanwhile has none to remember it.
-                Err(problem) if problem.status < 500 => said = true,
+            match state.account_command(&user, command).await {
+                Ok(_) => done = true,
+                // The account was deleted in the meantime, so there is nothing to retry.
+                Err(problem) if problem.status < 500 => done = true,
                 Err(_) => {
-                    metrics::tie("again");
+                    metrics::index_update("again");
                     tokio::time::sleep(Duration::from_millis(100 << attempt)).await;
                     continue;
                 }
             }
             break;
         }
-        metrics::tie(if said { "said" } else { "lost" });
-        if !said {
-            state.said.known.lock().remove(&(who, auction));
+        metrics::index_update(if done { "said" } else { "lost" });
+        if !done {
+            state.index_queue.sent.lock().remove(&(user, auction));
         }
     }
 }

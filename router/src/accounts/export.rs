@@ -5,15 +5,15 @@
 
 use super::profile;
 use crate::{
-    edge::State,
+    edge::AppState,
     history::{
         self,
-        records::{OwnLineBody, SoldBody},
+        records::{OwnChatRecord, SaleRecord},
     },
-    http::{Signed, problem::Problem},
+    http::{AuthUser, problem::Problem},
     ports::Freshness,
-    routing::GiveUp,
-    search::{handlers::away, scatter_gather::Lists},
+    routing::RouteError,
+    search::{handlers::archive_unavailable, scatter_gather::ListReader},
 };
 use auction::{
     EventKind, Id,
@@ -21,7 +21,7 @@ use auction::{
 };
 use axum::{
     body::{Body, Bytes},
-    extract::State as FromState,
+    extract::State,
     http::header,
     response::IntoResponse,
 };
@@ -33,30 +33,30 @@ use tokio_stream::wrappers::ReceiverStream;
 use utoipa::ToSchema;
 
 /// Rows per list read.
-const PAGE: u32 = 100;
+const PAGE_SIZE: u32 = 100;
 /// Events per read.
-const EVENTS: usize = 500;
+const EVENT_BATCH: usize = 500;
 
 /// An account and all of its data.
 #[derive(ToSchema)]
 #[schema(as = AccountExport)]
-#[expect(dead_code, reason = "a description: `File` writes it piece by piece")]
+#[expect(dead_code, reason = "schema only: `ExportWriter` streams it")]
 pub(crate) struct ExportBody {
     #[serde(flatten)]
     account: profile::AccountBody,
-    auctions: Vec<TieBody>,
+    auctions: Vec<RelatedAuctionBody>,
     /// Newest first.
-    orders: Vec<SoldBody>,
+    orders: Vec<SaleRecord>,
     /// Grouped by auction, oldest first within each.
     bids: Vec<BidBody>,
     /// The user's chat messages, newest first.
-    said: Vec<OwnLineBody>,
+    said: Vec<OwnChatRecord>,
 }
 
 /// An auction that the user watches, bid on or sells. Its history is at `GET /api/v1/auctions/{id}/events`.
 #[derive(Serialize, ToSchema)]
 #[schema(as = AccountTie)]
-pub(crate) struct TieBody {
+pub(crate) struct RelatedAuctionBody {
     auction: String,
     /// Unix milliseconds.
     since_ms: u64,
@@ -65,9 +65,9 @@ pub(crate) struct TieBody {
     sells: bool,
 }
 
-impl TieBody {
-    fn of(auction: &Id, lot: Lot) -> TieBody {
-        TieBody {
+impl RelatedAuctionBody {
+    fn of(auction: &Id, lot: Lot) -> RelatedAuctionBody {
+        RelatedAuctionBody {
             auction: auction.into(),
             since_ms: lot.since_ms,
             watching: lot.ties.any(Ties::WATCHES),
@@ -99,32 +99,32 @@ pub(crate) struct BidBody {
     responses((status = 200, body = ExportBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
 pub(crate) async fn export(
-    FromState(state): FromState<Arc<State>>,
-    Signed(user): Signed,
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
 ) -> Result<impl IntoResponse, Problem> {
-    let person = profile::ask(&state, &user, Wish::Look).await?;
-    let (out, mut pieces) = mpsc::channel(1);
+    let person = profile::own_account_command(&state, &user, Wish::Look).await?;
+    let (out, mut chunks) = mpsc::channel(1);
     tokio::spawn(write(state, person, out));
     // A failure before the first chunk can still be an ordinary error response.
-    let first = pieces.recv().await.transpose()?;
-    let rest = ReceiverStream::new(pieces).map(|piece| piece.map_err(|why| io::Error::other(why.code)));
-    let whole = stream::iter(first.map(Ok)).chain(rest);
+    let first = chunks.recv().await.transpose()?;
+    let rest = ReceiverStream::new(chunks).map(|chunk| chunk.map_err(|why| io::Error::other(why.code)));
+    let body = stream::iter(first.map(Ok)).chain(rest);
     let attachment = "attachment; filename=\"rushroom-account.json\"";
     let headers = [
         (header::CONTENT_TYPE, "application/json"),
         (header::CONTENT_DISPOSITION, attachment),
     ];
-    Ok((headers, Body::from_stream(whole)))
+    Ok((headers, Body::from_stream(body)))
 }
 
 /// Streams the export until it is complete or the client disconnects.
-async fn write(state: Arc<State>, person: Arc<Person>, out: mpsc::Sender<Result<Bytes, Problem>>) {
-    let mut file = File {
+async fn write(state: Arc<AppState>, person: Arc<Person>, out: mpsc::Sender<Result<Bytes, Problem>>) {
+    let mut file = ExportWriter {
         state,
         person,
         out: out.clone(),
         text: String::new(),
-        between: "",
+        separator: "",
     };
     let written = tokio::select! {
         written = file.write() => written,
@@ -137,30 +137,31 @@ async fn write(state: Arc<State>, person: Arc<Person>, out: mpsc::Sender<Result<
 }
 
 /// Incremental writer of the JSON document.
-struct File {
-    state: Arc<State>,
+struct ExportWriter {
+    state: Arc<AppState>,
     person: Arc<Person>,
     out: mpsc::Sender<Result<Bytes, Problem>>,
     /// Output that is not yet sent.
     text: String,
     /// Separator before the next array element.
-    between: &'static str,
+    separator: &'static str,
 }
 
-impl File {
+impl ExportWriter {
     async fn write(&mut self) -> Result<(), Problem> {
         let account = profile::AccountBody::from(&*self.person);
         let account = serde_json::to_string(&account).unwrap_or_default();
         self.text.push_str(account.strip_suffix('}').unwrap_or_default());
         let who = self.person.id.clone();
         let bid_on = self.auctions().await?;
-        self.notes("orders", &format!("orders/{who}"), SoldBody::is_of).await?;
+        self.records("orders", &format!("orders/{who}"), SaleRecord::belongs_to)
+            .await?;
         self.begin("bids");
         for auction in bid_on {
             self.bids(&auction).await?;
         }
         self.text.push(']');
-        self.notes::<OwnLineBody>("said", &format!("said/{who}"), |_, _| true)
+        self.records::<OwnChatRecord>("said", &format!("said/{who}"), |_, _| true)
             .await?;
         self.text.push('}');
         self.send().await;
@@ -169,11 +170,11 @@ impl File {
 
     fn begin(&mut self, list: &str) {
         self.text.push_str(&format!(",\"{list}\":["));
-        self.between = "";
+        self.separator = "";
     }
 
     fn row(&mut self, row: &impl Serialize) {
-        self.text.push_str(mem::replace(&mut self.between, ","));
+        self.text.push_str(mem::replace(&mut self.separator, ","));
         self.text.push_str(&serde_json::to_string(row).unwrap_or_default());
     }
 
@@ -191,30 +192,30 @@ impl File {
         self.begin("auctions");
         let mut bid_on = BTreeSet::new();
         for (id, lot) in &person.lots {
-            self.row(&TieBody::of(id, *lot));
+            self.row(&RelatedAuctionBody::of(id, *lot));
             if lot.ties.any(Ties::BIDS) {
                 bid_on.insert(id.clone());
             }
         }
         for (kind, ties) in [("seller", Ties::SELLS), ("bidder", Ties::BIDS)] {
-            let (list, mut lists, mut after) = ([format!("{kind}/{}", person.id)], Lists::of(&state)?, None);
+            let (list, mut lists, mut after) = ([format!("{kind}/{}", person.id)], ListReader::of(&state)?, None);
             loop {
-                let piece = lists.piece(&list, after.as_ref(), PAGE as usize).await?;
+                let chunk = lists.next_batch(&list, after.as_ref(), PAGE_SIZE as usize).await?;
                 if !lists.missing.is_empty() {
-                    return Err(away());
+                    return Err(archive_unavailable());
                 }
-                for row in piece.rows {
+                for row in chunk.rows {
                     let Some(id) = Id::parse(&row.auction) else { continue };
                     let since_ms = row.at_ms;
                     if !person.lots.contains_key(&id) {
-                        self.row(&TieBody::of(&id, Lot { ties, since_ms }));
+                        self.row(&RelatedAuctionBody::of(&id, Lot { ties, since_ms }));
                     }
                     if ties == Ties::BIDS {
                         bid_on.insert(id);
                     }
                 }
                 self.send().await;
-                after = piece.next;
+                after = chunk.next;
                 if after.is_none() {
                     break;
                 }
@@ -225,20 +226,20 @@ impl File {
     }
 
     /// Writes the records of an archive list that currently belong to the account.
-    async fn notes<T: Serialize + DeserializeOwned>(
+    async fn records<T: Serialize + DeserializeOwned>(
         &mut self,
         name: &str,
         list: &str,
-        is_of: fn(&T, &Id) -> bool,
+        belongs_to: fn(&T, &Id) -> bool,
     ) -> Result<(), Problem> {
         let person = self.person.clone();
         self.begin(name);
         let mut next: Option<String> = None;
         loop {
             let (rows, more) =
-                history::handlers::page::<T>(&self.state, list, Some(PAGE), next.as_deref(), true).await?;
+                history::handlers::page::<T>(&self.state, list, Some(PAGE_SIZE), next.as_deref(), true).await?;
             rows.iter()
-                .filter(|row| is_of(row, &person.id))
+                .filter(|row| belongs_to(row, &person.id))
                 .for_each(|row| self.row(row));
             self.send().await;
             next = more;
@@ -255,15 +256,15 @@ impl File {
         let state = self.state.clone();
         let view = match state.routes.read(auction, Freshness::AtLeast(0)).await {
             // The auction's record no longer exists.
-            Err(GiveUp::NotFound | GiveUp::Lost) => return Ok(()),
+            Err(RouteError::NotFound | RouteError::Lost) => return Ok(()),
             read => read?,
         };
-        let (mut seen, mut epoch_ms) = (0, None);
-        while seen < view.seq {
+        let (mut after_seq, mut epoch_ms) = (0, None);
+        while after_seq < view.seq {
             // Share the permits with list requests, so that an export cannot starve them.
-            let turn = state.gatherings.acquire().await.ok();
-            let events = state.routes.events(auction, seen, EVENTS, view.seq).await?;
-            drop(turn);
+            let permit = state.page_permits.acquire().await.ok();
+            let events = state.routes.events(auction, after_seq, EVENT_BATCH, view.seq).await?;
+            drop(permit);
             for event in &events {
                 let amount = match &event.kind {
                     EventKind::Bid { amount, .. } => *amount,
@@ -291,7 +292,7 @@ impl File {
                 });
             }
             self.send().await;
-            seen = events.last().map_or(u64::MAX, |event| event.seq);
+            after_seq = events.last().map_or(u64::MAX, |event| event.seq);
         }
         Ok(())
     }

@@ -5,14 +5,14 @@ use super::name_cache::is_guest;
 use crate::{
     auth::User,
     dto::UserBody,
-    edge::State,
+    edge::AppState,
     http::{
         Caller, Json, Peer,
         problem::{EdgeCode, Problem},
     },
 };
 use auction::{Id, Reason, Rights};
-use axum::extract::State as FromState;
+use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -48,33 +48,33 @@ const NAMES: [&str; 16] = [
 #[utoipa::path(post, path = "/api/v1/auth/guest", request_body = Guest,
     responses((status = 200, body = TokenBody), (status = 422, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn guest(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Peer(peer): Peer,
-    Caller(held): Caller,
-    Json(wish): Json<Guest>,
+    Caller(caller): Caller,
+    Json(request): Json<Guest>,
 ) -> Result<axum::Json<TokenBody>, Problem> {
     state.limit_guest(peer)?;
     // Auctions outlast tokens, and the leading bidder must keep the same id until the close.
-    if let Some(User { id, name, rights, .. }) = held.filter(|held| is_guest(&held.id)) {
+    if let Some(User { id, name, rights, .. }) = caller.filter(|caller| is_guest(&caller.id)) {
         return token(&state, &id, &name, rights);
     }
-    let invalid = |detail: &str| Problem::reason(Reason::Invalid).because(detail);
+    let invalid = |detail: &str| Problem::reason(Reason::Invalid).with_detail(detail);
     let mut rights = Rights::BIDDER;
-    match wish.role.as_deref() {
+    match request.role.as_deref() {
         None | Some("bidder") => {}
         Some("seller") if state.options.guest_sellers => rights = rights.and(Rights::SELLER),
-        Some("seller") => return Err(Problem::reason(Reason::Auth).because("guests may not sell here")),
-        Some(_) => return Err(invalid("role is bidder or seller")),
+        Some("seller") => return Err(Problem::reason(Reason::Auth).with_detail("guests may not sell here")),
+        Some(_) => return Err(invalid("role must be bidder or seller")),
     }
-    let name = match wish.name.as_deref().filter(|name| !name.trim().is_empty()) {
-        Some(name) => shown_name(name)?,
-        None => any_name(),
+    let name = match request.name.as_deref().filter(|name| !name.trim().is_empty()) {
+        Some(name) => display_name(name)?,
+        None => random_name(),
     };
     let id = guest_id(&name).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
     token(&state, &id, &name, rights)
 }
 
-fn token(state: &State, id: &Id, name: &str, rights: Rights) -> Result<axum::Json<TokenBody>, Problem> {
+fn token(state: &AppState, id: &Id, name: &str, rights: Rights) -> Result<axum::Json<TokenBody>, Problem> {
     let minted = state.tokens.mint(id, name, rights);
     let (token, user) = minted.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
     Ok(axum::Json(TokenBody {
@@ -85,8 +85,8 @@ fn token(state: &State, id: &Id, name: &str, rights: Rights) -> Result<axum::Jso
 }
 
 /// Trims and validates a display name.
-pub(crate) fn shown_name(name: &str) -> Result<String, Problem> {
-    let invalid = |detail: &str| Err(Problem::reason(Reason::Invalid).because(detail));
+pub(crate) fn display_name(name: &str) -> Result<String, Problem> {
+    let invalid = |detail: &str| Err(Problem::reason(Reason::Invalid).with_detail(detail));
     match name.trim() {
         "" => invalid("name: at least one character"),
         name if name.chars().count() > crate::chat::NAME_MAX => invalid("name: at most 40 characters"),
@@ -95,7 +95,7 @@ pub(crate) fn shown_name(name: &str) -> Result<String, Problem> {
     }
 }
 
-pub(crate) fn any_name() -> String {
+pub(crate) fn random_name() -> String {
     NAMES[rand::random_range(0..NAMES.len())].to_owned()
 }
 

@@ -11,9 +11,9 @@
 use super::{identities, profile};
 use crate::{
     auth::wall_ms,
-    edge::State,
+    edge::AppState,
     http::{
-        Json, Peer, Signed,
+        AuthUser, Json, Peer,
         problem::{EdgeCode, Problem},
     },
 };
@@ -21,13 +21,13 @@ use auction::{
     Id, Reason,
     people::{Link, Person, Wish},
 };
-use axum::extract::{Path, State as FromState};
+use axum::extract::{Path, State};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
 
 /// How long a claim is protected before its account must have confirmed it.
-const HALF_MS: u64 = 60_000;
+const CLAIM_GRACE_MS: u64 = 60_000;
 /// Handles that could be used to impersonate staff.
 const RESERVED: [&str; 8] = [
     "admin",
@@ -44,7 +44,7 @@ const RESERVED: [&str; 8] = [
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = HandleChange)]
-pub(crate) struct Wished {
+pub(crate) struct HandleRequest {
     /// `null` releases the current handle.
     #[schema(pattern = "^[a-z][a-z0-9_]{2,19}$")]
     handle: Option<String>,
@@ -61,53 +61,56 @@ pub(crate) struct HandleBody {
 }
 
 /// The id of a handle's record, or `None` if the handle is invalid.
-fn place(handle: &str) -> Option<Id> {
+fn record_id(handle: &str) -> Option<Id> {
     let fits = (3..=20).contains(&handle.len()) && handle.starts_with(|first: char| first.is_ascii_lowercase());
-    let is_plain = |letter: u8| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == b'_';
+    let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
     (fits && handle.bytes().all(is_plain)).then(|| Id::parse(&format!("h-{handle}")))?
 }
 
 /// The handle that a record id stands for.
-pub(crate) fn shown(place: &Id) -> String {
-    place.as_str().trim_start_matches("h-").to_owned()
+pub(crate) fn from_record_id(record: &Id) -> String {
+    record.as_str().trim_start_matches("h-").to_owned()
 }
 
 /// Claim a handle and release the previous one. Returns 409 `handle_taken` if it is in use.
-#[utoipa::path(put, path = "/api/v1/me/handle", operation_id = "take_handle", request_body = Wished,
+#[utoipa::path(put, path = "/api/v1/me/handle", operation_id = "take_handle", request_body = HandleRequest,
     responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn take(
-    FromState(state): FromState<Arc<State>>,
-    Signed(user): Signed,
-    Json(wish): Json<Wished>,
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
+    Json(request): Json<HandleRequest>,
 ) -> Result<axum::Json<profile::AccountBody>, Problem> {
-    let wrong = || Problem::reason(Reason::Invalid).because("handle: 3 to 20 of a-z, 0-9 and _, a letter first");
-    let wished = match &wish.handle {
+    let invalid = || {
+        Problem::reason(Reason::Invalid)
+            .with_detail("handle: must be 3 to 20 of a-z, 0-9 and _, starting with a letter")
+    };
+    let requested = match &request.handle {
         Some(handle) if RESERVED.contains(&handle.as_str()) => return Err(Problem::edge(EdgeCode::HandleTaken)),
-        Some(handle) => Some(place(handle).ok_or_else(wrong)?),
+        Some(handle) => Some(record_id(handle).ok_or_else(invalid)?),
         None => None,
     };
-    let before = profile::ask(&state, &user, Wish::Look).await?;
-    if before.handle == wished {
+    let before = profile::own_account_command(&state, &user, Wish::Look).await?;
+    if before.handle == requested {
         return Ok(axum::Json(profile::AccountBody::from(&*before)));
     }
-    if let Some(place) = &wished {
-        claim(&state, place, &user.id).await?;
+    if let Some(record) = &requested {
+        claim(&state, record, &user.id).await?;
     }
-    let account = profile::ask(&state, &user, Wish::Link(Link::Handle { handle: wished })).await?;
+    let account = profile::own_account_command(&state, &user, Wish::Link(Link::Handle { handle: requested })).await?;
     identities::release(&state, &user.id, &before.handle).await;
     Ok(axum::Json(profile::AccountBody::from(&*account)))
 }
 
 /// Points a handle's record at `who`, unless another account owns it.
-async fn claim(state: &Arc<State>, place: &Id, who: &Id) -> Result<(), Problem> {
-    if leads(state, place, who, None).await? {
+async fn claim(state: &Arc<AppState>, record: &Id, who: &Id) -> Result<(), Problem> {
+    if try_point_to(state, record, who, None).await? {
         return Ok(());
     }
-    let held = state.person(place, Wish::Look).await?;
-    let is_free = holder(state, place, &held).await?.is_none() && wall_ms() >= held.since_ms + HALF_MS;
+    let pointer = state.account_command(record, Wish::Look).await?;
+    let is_free = owner(state, record, &pointer).await?.is_none() && wall_ms() >= pointer.since_ms + CLAIM_GRACE_MS;
     // Compare and swap against the owner just read, because another user may be claiming it too.
-    if is_free && leads(state, place, who, held.leads.clone()).await? {
+    if is_free && try_point_to(state, record, who, pointer.leads.clone()).await? {
         return Ok(());
     }
     Err(Problem::edge(EdgeCode::HandleTaken))
@@ -115,9 +118,9 @@ async fn claim(state: &Arc<State>, place: &Id, who: &Id) -> Result<(), Problem> 
 
 /// Tries to point a handle's record at `who`, replacing the expected previous owner `from`. Returns whether it
 /// succeeded.
-async fn leads(state: &State, place: &Id, who: &Id, from: Option<Id>) -> Result<bool, Problem> {
+async fn try_point_to(state: &AppState, record: &Id, who: &Id, from: Option<Id>) -> Result<bool, Problem> {
     let to = Some(who.clone());
-    match state.person(place, Wish::Link(Link::Lead { to, from })).await {
+    match state.account_command(record, Wish::Link(Link::Lead { to, from })).await {
         Ok(_) => Ok(true),
         Err(problem) if problem.code == "identity_taken" => Ok(false),
         Err(problem) => Err(problem),
@@ -125,10 +128,10 @@ async fn leads(state: &State, place: &Id, who: &Id, from: Option<Id>) -> Result<
 }
 
 /// The account that the record points to, if that account points back.
-async fn holder(state: &Arc<State>, place: &Id, held: &Person) -> Result<Option<Arc<Person>>, Problem> {
-    let Some(leads) = &held.leads else { return Ok(None) };
-    match state.person(leads, Wish::Look).await {
-        Ok(person) => Ok(Some(person).filter(|person| person.handle.as_ref() == Some(place))),
+async fn owner(state: &Arc<AppState>, record: &Id, pointer: &Person) -> Result<Option<Arc<Person>>, Problem> {
+    let Some(leads) = &pointer.leads else { return Ok(None) };
+    match state.account_command(leads, Wish::Look).await {
+        Ok(person) => Ok(Some(person).filter(|person| person.handle.as_ref() == Some(record))),
         Err(problem) if problem.code == "no_account" => Ok(None),
         Err(problem) => Err(problem),
     }
@@ -138,15 +141,15 @@ async fn holder(state: &Arc<State>, place: &Id, held: &Person) -> Result<Option<
 #[utoipa::path(get, path = "/api/v1/handles/{id}", operation_id = "handle", params(("id" = String, Path)),
     responses((status = 200, body = HandleBody), (status = 404, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn find(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Peer(peer): Peer,
     Path(handle): Path<String>,
 ) -> Result<axum::Json<HandleBody>, Problem> {
     state.limit_names(peer)?;
-    let nobody = || Problem::edge(EdgeCode::NoAccount);
-    let place = place(&handle).ok_or_else(nobody)?;
-    let held = state.person(&place, Wish::Look).await?;
-    let person = holder(&state, &place, &held).await?.ok_or_else(nobody)?;
+    let not_found = || Problem::edge(EdgeCode::NoAccount);
+    let record = record_id(&handle).ok_or_else(not_found)?;
+    let pointer = state.account_command(&record, Wish::Look).await?;
+    let person = owner(&state, &record, &pointer).await?.ok_or_else(not_found)?;
     Ok(axum::Json(HandleBody {
         handle,
         id: (&person.id).into(),

@@ -4,9 +4,9 @@
 use super::profile;
 use crate::{
     auth::{login::link, wall_ms},
-    edge::State,
+    edge::AppState,
     http::{
-        Json, Signed,
+        AuthUser, Json,
         problem::{EdgeCode, Problem},
     },
 };
@@ -14,7 +14,7 @@ use auction::{
     Id,
     people::{Link, Person, USUAL, Wish},
 };
-use axum::extract::{Path, State as FromState};
+use axum::extract::{Path, State};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -58,12 +58,12 @@ pub(crate) struct Ticket {
 #[utoipa::path(post, path = "/api/v1/me/identities/ticket",
     responses((status = 200, body = Ticket), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
-pub(crate) async fn ask(
-    FromState(state): FromState<Arc<State>>,
-    Signed(user): Signed,
+pub(crate) async fn create_ticket(
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
 ) -> Result<axum::Json<Ticket>, Problem> {
-    let account = profile::ask(&state, &user, Wish::Look).await?;
-    let ticket = link::ticket(&state.seals, &account.id, wall_ms());
+    let account = profile::own_account_command(&state, &user, Wish::Look).await?;
+    let ticket = link::ticket(&state.signer, &account.id, wall_ms());
     Ok(axum::Json(Ticket { ticket }))
 }
 
@@ -82,29 +82,30 @@ pub(crate) struct Proof {
     responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn add(
-    FromState(state): FromState<Arc<State>>,
-    Signed(user): Signed,
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
     Json(body): Json<Proof>,
 ) -> Result<axum::Json<profile::AccountBody>, Problem> {
-    let account = profile::ask(&state, &user, Wish::Look).await?;
-    let stale = || Problem::reason(auction::Reason::Invalid).because("proof: not this account's, or too old");
-    let proven = link::proven(&state.seals, &body.proof, &user.id, wall_ms()).ok_or_else(stale)?;
-    let identity = proven.id().ok_or_else(stale)?;
+    let account = profile::own_account_command(&state, &user, Wish::Look).await?;
+    let stale =
+        || Problem::reason(auction::Reason::Invalid).with_detail("proof: invalid, expired or for another account");
+    let verified = link::verify_proof(&state.signer, &body.proof, &user.id, wall_ms()).ok_or_else(stale)?;
+    let identity = verified.id().ok_or_else(stale)?;
     if identity == user.id {
         return Ok(axum::Json(profile::AccountBody::from(&*account)));
     }
     // Update the identity first: a rejection leaves nothing to undo, and its pointer alone grants no access.
     let to = Some(user.id.clone());
     state
-        .person(&identity, Wish::Link(Link::Lead { to, from: None }))
+        .account_command(&identity, Wish::Link(Link::Lead { to, from: None }))
         .await?;
     let add = Link::Add {
         identity,
-        issuer: proven.issuer,
-        subject: proven.subject,
+        issuer: verified.issuer,
+        subject: verified.subject,
     };
-    let account = profile::ask(&state, &user, Wish::Link(add)).await?;
-    tracing::info!(person = %user.id, "another way to sign in");
+    let account = profile::own_account_command(&state, &user, Wish::Link(add)).await?;
+    tracing::info!(person = %user.id, "linked an identity");
     Ok(axum::Json(profile::AccountBody::from(&*account)))
 }
 
@@ -114,18 +115,18 @@ pub(crate) async fn add(
     responses((status = 200, body = profile::AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
 pub(crate) async fn remove(
-    FromState(state): FromState<Arc<State>>,
-    Signed(user): Signed,
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
     Path(id): Path<String>,
 ) -> Result<axum::Json<profile::AccountBody>, Problem> {
-    let before = profile::ask(&state, &user, Wish::Look).await?;
+    let before = profile::own_account_command(&state, &user, Wish::Look).await?;
     // Unlinking would let the user evade the ban or restriction with a fresh account.
     if before.blocked.is_some() || !before.rights.has(USUAL) {
         return Err(Problem::edge(EdgeCode::Blocked));
     }
     let known = Id::parse(&id).filter(|id| before.linked.contains_key(id));
     let identity = known.ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
-    let account = profile::ask(
+    let account = profile::own_account_command(
         &state,
         &user,
         Wish::Link(Link::Drop {
@@ -138,12 +139,12 @@ pub(crate) async fn remove(
 }
 
 /// Clears the identities' pointers to an account. A failure is repaired at the identity's next login.
-pub(crate) async fn release(state: &State, from: &Id, identities: impl IntoIterator<Item = &Id>) {
+pub(crate) async fn release(state: &AppState, from: &Id, identities: impl IntoIterator<Item = &Id>) {
     for identity in identities {
         let from = Some(from.clone());
-        let told = state.person(identity, Wish::Link(Link::Lead { to: None, from }));
-        if let Err(problem) = told.await {
-            tracing::warn!(%identity, code = problem.code, "it will be its own with its next sign-in");
+        let result = state.account_command(identity, Wish::Link(Link::Lead { to: None, from }));
+        if let Err(problem) = result.await {
+            tracing::warn!(%identity, code = problem.code, "failed to release an identity; its next login repairs it");
         }
     }
 }

@@ -5,13 +5,13 @@
 
 use super::profile;
 use crate::{
-    auctions::queries::{body, query, seen},
+    auctions::queries::{body, query, read_visible},
     dto::AuctionBody,
-    edge::State,
-    http::{AuctionPath, Json, Signed, problem::Problem},
+    edge::AppState,
+    http::{AuctionPath, AuthUser, Json, problem::Problem},
     orders,
     ports::Freshness,
-    routing::GiveUp,
+    routing::RouteError,
     search,
 };
 use auction::{
@@ -19,7 +19,7 @@ use auction::{
     people::{Lot, Ties, Wish},
 };
 use axum::{
-    extract::{Query, State as FromState, rejection::QueryRejection},
+    extract::{Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
 use futures_util::{StreamExt, stream};
@@ -28,12 +28,12 @@ use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};
 
 const PAGE_MAX: usize = 50;
-const READS: usize = 8;
+const MAX_CONCURRENT_READS: usize = 8;
 
 /// Filter and pagination.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct MineQuery {
+pub(crate) struct MyAuctionsQuery {
     /// `watching`, `bids`, `sales` or `bought`. All by default.
     #[param(pattern = "^(watching|bids|sales|bought)$")]
     what: Option<String>,
@@ -46,7 +46,7 @@ pub(crate) struct MineQuery {
 /// An auction and the caller's relation to it.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Mine)]
-pub(crate) struct MineRow {
+pub(crate) struct MyAuctionRow {
     auction: AuctionBody,
     watching: bool,
     bid: bool,
@@ -59,7 +59,7 @@ pub(crate) struct MineRow {
 /// A page of the caller's auctions, newest first.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct MinePage {
-    items: Vec<MineRow>,
+    items: Vec<MyAuctionRow>,
     /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
     /// Auctions that are temporarily unreadable.
@@ -68,50 +68,53 @@ pub(crate) struct MinePage {
 }
 
 /// List the caller's auctions.
-#[utoipa::path(get, path = "/api/v1/me/auctions", params(MineQuery),
+#[utoipa::path(get, path = "/api/v1/me/auctions", params(MyAuctionsQuery),
     responses((status = 200, body = MinePage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn list(
-    FromState(state): FromState<Arc<State>>,
-    Signed(user): Signed,
-    wish: Result<Query<MineQuery>, QueryRejection>,
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
+    params: Result<Query<MyAuctionsQuery>, QueryRejection>,
 ) -> Result<axum::Json<MinePage>, Problem> {
-    let wrong = |what: &str| Problem::reason(auction::Reason::Invalid).because(what);
-    let wish = query(wish)?;
-    let bought = wish.what.as_deref() == Some("bought");
-    let ties = match wish.what.as_deref() {
+    let invalid = |what: &str| Problem::reason(auction::Reason::Invalid).with_detail(what);
+    let params = query(params)?;
+    let bought = params.what.as_deref() == Some("bought");
+    let ties = match params.what.as_deref() {
         None => Ties(u8::MAX),
         Some("watching") => Ties::WATCHES,
         Some("bids" | "bought") => Ties::BIDS,
         Some("sales") => Ties::SELLS,
-        Some(_) => return Err(wrong("what: watching, bids, sales or bought")),
+        Some(_) => return Err(invalid("what: watching, bids, sales or bought")),
     };
-    let person = profile::ask(&state, &user, Wish::Look).await?;
+    let person = profile::own_account_command(&state, &user, Wish::Look).await?;
     let mut lots: Vec<(&Id, &Lot)> = person.lots.iter().filter(|(_, lot)| lot.ties.any(ties)).collect();
     lots.sort_by(|a, b| (b.1.since_ms, b.0).cmp(&(a.1.since_ms, a.0)));
     // Search by position, because the cursor's auction may have left the list.
-    let from = search::handlers::after(wish.cursor.as_deref())?.map_or(0, |(at_ms, after)| {
+    let from = search::handlers::after(params.cursor.as_deref())?.map_or(0, |(at_ms, after)| {
         lots.partition_point(|(id, lot)| (lot.since_ms, id.as_str()) >= (at_ms, after.as_str()))
     });
-    let limit = wish.limit.map_or(PAGE_MAX, |asked| asked as usize).clamp(1, PAGE_MAX);
+    let limit = params
+        .limit
+        .map_or(PAGE_MAX, |limit_param| limit_param as usize)
+        .clamp(1, PAGE_MAX);
     // Only reading an auction shows whether it was bought, so keep reading until the page is full.
-    let looked = if bought { lots.len() } else { limit };
-    let reads = lots[from..].iter().take(looked).map(|(id, lot)| {
+    let scan_limit = if bought { lots.len() } else { limit };
+    let reads = lots[from..].iter().take(scan_limit).map(|(id, lot)| {
         let (state, user, id, ties) = (state.clone(), user.clone(), (*id).clone(), lot.ties);
         async move {
             let view = match state.routes.read(&id, Freshness::AtLeast(0)).await {
                 Ok(view) => view,
                 // A deleted draft that is about to leave the index.
-                Err(GiveUp::NotFound) => return Err(None),
+                Err(RouteError::NotFound) => return Err(None),
                 Err(_) => return Err(Some(String::from(&id))),
             };
             let sold = view.phase == Phase::Closed(Outcome::Sold);
             let order = if sold {
-                orders::handlers::look(&state, &id, &user).await.ok()
+                orders::handlers::read_order(&state, &id, &user).await.ok()
             } else {
                 None
             };
-            Ok(MineRow {
+            Ok(MyAuctionRow {
                 auction: body(&state, &view),
                 watching: ties.any(Ties::WATCHES),
                 bid: ties.any(Ties::BIDS),
@@ -121,7 +124,7 @@ pub(crate) async fn list(
         }
     });
     let reads: Vec<_> = reads.collect();
-    let mut rows = stream::iter(reads).buffered(READS);
+    let mut rows = stream::iter(reads).buffered(MAX_CONCURRENT_READS);
     let (mut items, mut missing, mut upto) = (Vec::new(), Vec::new(), from);
     while items.len() + missing.len() < limit
         && let Some(row) = rows.next().await
@@ -149,20 +152,20 @@ pub(crate) struct Watch {
 #[utoipa::path(put, path = "/api/v1/me/auctions/{id}", params(("id" = String, Path)), request_body = Watch,
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn watch(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
+    AuthUser(user): AuthUser,
     Json(watch): Json<Watch>,
 ) -> Result<StatusCode, Problem> {
     // Only adding requires that the auction exists.
     if watch.watching {
-        seen(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
+        read_visible(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
     }
     let (add, drop) = if watch.watching {
         (Ties::WATCHES, Ties::default())
     } else {
         (Ties::default(), Ties::WATCHES)
     };
-    profile::ask(&state, &user, Wish::Note { auction, add, drop }).await?;
+    profile::own_account_command(&state, &user, Wish::Note { auction, add, drop }).await?;
     Ok(StatusCode::NO_CONTENT)
 }

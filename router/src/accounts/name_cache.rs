@@ -1,7 +1,6 @@
-//! What people with accounts are called, as this edge has heard it lately. Ids tell nobody anything, and names may change, so they are
-//! asked of the accounts' shards, once in a while each.
+//! A TTL cache of registered users' display names, filled from the accounts' shards.
 
-use crate::{edge::State, http::problem::Problem, util::bounded::make_room};
+use crate::{edge::AppState, http::problem::Problem, util::bounded::make_room};
 use auction::{Id, people::Wish};
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
@@ -12,76 +11,72 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How long a name is believed.
-const FRESH: Duration = Duration::from_secs(300);
-/// Names that are remembered.
+const TTL: Duration = Duration::from_secs(300);
 const KNOWN_MAX: usize = 20_000;
-/// Shards that are asked at a time.
-const LOOKS: usize = 8;
+const MAX_CONCURRENT_LOOKUPS: usize = 8;
 
-struct Known {
-    /// None: nobody has that account any more.
+struct CachedName {
+    /// `None` if the account does not exist.
     name: Option<String>,
     at: Instant,
 }
 
-/// All that are known here.
 #[derive(Default)]
-pub(crate) struct Names(Mutex<HashMap<Id, Known>>);
+pub(crate) struct NameCache(Mutex<HashMap<Id, CachedName>>);
 
-impl Names {
-    fn known(&self, id: &Id) -> Option<Option<String>> {
+impl NameCache {
+    fn get(&self, id: &Id) -> Option<Option<String>> {
         let names = self.0.lock();
-        let known = names.get(id).filter(|known| known.at.elapsed() < FRESH)?;
-        Some(known.name.clone())
+        let cached = names.get(id).filter(|cached| cached.at.elapsed() < TTL)?;
+        Some(cached.name.clone())
     }
 
-    fn learn(&self, id: &Id, name: Option<String>) {
+    fn insert(&self, id: &Id, name: Option<String>) {
         let mut names = self.0.lock();
-        make_room(&mut names, KNOWN_MAX, |known| known.at.elapsed() < FRESH);
+        make_room(&mut names, KNOWN_MAX, |cached| cached.at.elapsed() < TTL);
         let at = Instant::now();
-        names.insert(id.clone(), Known { name, at });
+        names.insert(id.clone(), CachedName { name, at });
     }
 }
 
-/// Whether an id is of an account.
-pub(crate) fn is_member(id: &Id) -> bool {
+/// Whether an id belongs to a registered account.
+pub(crate) fn is_registered(id: &Id) -> bool {
     id.as_str().starts_with("m-")
 }
 
-/// Whether an id is a guest's.
 pub(crate) fn is_guest(id: &Id) -> bool {
     id.as_str().starts_with("guest-")
 }
 
-impl State {
-    /// What somebody with an account is called; `None`: there is no such account.
+impl AppState {
+    /// A registered user's display name, or `None` if there is no such account.
     pub(crate) async fn name_of(&self, id: &Id) -> Result<Option<String>, Problem> {
-        if let Some(known) = self.names.known(id) {
-            return Ok(known);
+        if let Some(cached) = self.names.get(id) {
+            return Ok(cached);
         }
-        let name = match self.person(id, Wish::Look).await {
+        let name = match self.account_command(id, Wish::Look).await {
             Ok(person) => Some(person.name.clone()),
             Err(Problem { code: "no_account", .. }) => None,
             Err(problem) => return Err(problem),
         };
-        self.names.learn(id, name.clone());
+        self.names.insert(id, name.clone());
         Ok(name)
     }
 
-    /// What these people are called, by id, as far as they have accounts. Who can't be asked about right now is left out: whoever shows
-    /// them does without.
-    pub(crate) async fn names_of(self: &Arc<State>, ids: impl IntoIterator<Item = Id>) -> BTreeMap<String, String> {
-        let looks = ids.into_iter().filter(is_member).map(|id| {
+    /// Display names by id. Omits guests and failed lookups.
+    pub(crate) async fn names_of(self: &Arc<AppState>, ids: impl IntoIterator<Item = Id>) -> BTreeMap<String, String> {
+        let lookups = ids.into_iter().filter(is_registered).map(|id| {
             let state = self.clone();
             async move { Some((String::from(&id), state.name_of(&id).await.ok()??)) }
         });
-        let found = stream::iter(looks).buffer_unordered(LOOKS).filter_map(future::ready);
+        let found = stream::iter(lookups)
+            .buffer_unordered(MAX_CONCURRENT_LOOKUPS)
+            .filter_map(future::ready);
         found.collect().await
     }
 
-    /// Somebody is called this from now on; `None`: their account is gone. Other edges hear of it within five minutes.
+    /// Caches a new name, or `None` for a deleted account. Other edges see the change when their entry expires.
     pub(crate) fn renamed(&self, id: &Id, name: Option<String>) {
-        self.names.learn(id, name);
+        self.names.insert(id, name);
     }
 }

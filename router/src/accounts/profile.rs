@@ -1,15 +1,15 @@
 //! Account endpoints: read, rename and delete one's own account, look up names, and administer other accounts.
 
 use super::{
-    guest::shown_name,
+    guest::display_name,
     handles,
     identities::{self, IdentityBody},
-    name_cache::is_member,
+    name_cache::is_registered,
 };
 use crate::{
-    edge::State,
+    edge::AppState,
     http::{
-        Json, Peer, Signed,
+        AuthUser, Json, Peer,
         problem::{EdgeCode, Problem},
     },
 };
@@ -18,7 +18,7 @@ use auction::{
     people::{Person, Wish},
 };
 use axum::{
-    extract::{Path, Query, State as FromState, rejection::QueryRejection},
+    extract::{Path, Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
 use serde::{Deserialize, Serialize};
@@ -75,7 +75,7 @@ impl From<&Person> for AccountBody {
         AccountBody {
             id: (&person.id).into(),
             name: person.name.clone(),
-            handle: person.handle.as_ref().map(handles::shown),
+            handle: person.handle.as_ref().map(handles::from_record_id),
             issuer: person.issuer.clone(),
             subject: person.subject.clone(),
             since_ms: person.since_ms,
@@ -87,23 +87,27 @@ impl From<&Person> for AccountBody {
     }
 }
 
-pub(crate) async fn ask(state: &Arc<State>, user: &crate::auth::User, wish: Wish) -> Result<Arc<Person>, Problem> {
+pub(crate) async fn own_account_command(
+    state: &Arc<AppState>,
+    user: &crate::auth::User,
+    command: Wish,
+) -> Result<Arc<Person>, Problem> {
     state.limit_command(user)?;
     if !user.rights.has(Rights::MEMBER) {
-        return Err(Problem::reason(Reason::Auth).because("guests have no account"));
+        return Err(Problem::reason(Reason::Auth).with_detail("guests have no account"));
     }
-    state.person(&user.id, wish).await
+    state.account_command(&user.id, command).await
 }
 
 /// Get the caller's account.
 #[utoipa::path(get, path = "/api/v1/me",
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
-pub(crate) async fn look(
-    FromState(state): FromState<Arc<State>>,
-    Signed(user): Signed,
+pub(crate) async fn get(
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
 ) -> Result<axum::Json<AccountBody>, Problem> {
-    let person = ask(&state, &user, Wish::Look).await?;
+    let person = own_account_command(&state, &user, Wish::Look).await?;
     Ok(axum::Json(AccountBody::from(&*person)))
 }
 
@@ -111,7 +115,7 @@ pub(crate) async fn look(
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = AccountChange)]
-pub(crate) struct Changed {
+pub(crate) struct RenameRequest {
     #[schema(
         min_length = 1,
         max_length = 40,
@@ -121,16 +125,16 @@ pub(crate) struct Changed {
 }
 
 /// Change the caller's display name. Existing tokens keep the old name until they expire.
-#[utoipa::path(put, path = "/api/v1/me", request_body = Changed,
+#[utoipa::path(put, path = "/api/v1/me", request_body = RenameRequest,
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 422, body = Problem)))]
 pub(crate) async fn change(
-    FromState(state): FromState<Arc<State>>,
-    Signed(user): Signed,
-    Json(wish): Json<Changed>,
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
+    Json(command): Json<RenameRequest>,
 ) -> Result<axum::Json<AccountBody>, Problem> {
-    let name = shown_name(&wish.name)?;
-    let person = ask(&state, &user, Wish::Rename { name }).await?;
+    let name = display_name(&command.name)?;
+    let person = own_account_command(&state, &user, Wish::Rename { name }).await?;
     state.renamed(&user.id, Some(person.name.clone()));
     Ok(axum::Json(AccountBody::from(&*person)))
 }
@@ -138,27 +142,24 @@ pub(crate) async fn change(
 /// Delete the caller's account and end its sessions. Bids and chat messages remain under an anonymous id.
 #[utoipa::path(delete, path = "/api/v1/me",
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
-pub(crate) async fn erase(
-    FromState(state): FromState<Arc<State>>,
-    Signed(user): Signed,
-) -> Result<StatusCode, Problem> {
-    let before = ask(&state, &user, Wish::Look).await?;
-    let after = ask(&state, &user, Wish::Erase).await?;
+pub(crate) async fn erase(State(state): State<Arc<AppState>>, AuthUser(user): AuthUser) -> Result<StatusCode, Problem> {
+    let before = own_account_command(&state, &user, Wish::Look).await?;
+    let after = own_account_command(&state, &user, Wish::Erase).await?;
     // A banned account keeps its identities, so that they stay banned.
-    let let_go: Vec<&Id> = before
+    let released: Vec<&Id> = before
         .linked
         .keys()
         .filter(|id| !after.linked.contains_key(*id))
         .chain(&before.handle)
         .collect();
-    identities::release(&state, &user.id, let_go).await;
+    identities::release(&state, &user.id, released).await;
     state.renamed(&user.id, None);
-    state.deny(&user.id);
+    state.revoke_tokens(&user.id);
     Ok(StatusCode::NO_CONTENT)
 }
 
 #[derive(Deserialize)]
-pub(crate) struct Asked {
+pub(crate) struct NamesQuery {
     id: String,
 }
 
@@ -173,15 +174,15 @@ pub(crate) struct Names {
 #[utoipa::path(get, path = "/api/v1/people", params(("id" = String, Query)),
     responses((status = 200, body = Names), (status = 422, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn names(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Peer(peer): Peer,
-    asked: Result<Query<Asked>, QueryRejection>,
+    query: Result<Query<NamesQuery>, QueryRejection>,
 ) -> Result<axum::Json<Names>, Problem> {
     state.limit_names(peer)?;
-    let wrong = || Problem::reason(Reason::Invalid).because("id: 1 to 50 ids with commas between them");
-    let Query(asked) = asked.map_err(|_| wrong())?;
-    let ids: Option<Vec<Id>> = asked.id.split(',').map(Id::parse).collect();
-    let ids = ids.filter(|ids| ids.len() <= NAMES_MAX).ok_or_else(wrong)?;
+    let invalid = || Problem::reason(Reason::Invalid).with_detail("id: must be 1 to 50 comma-separated ids");
+    let Query(query) = query.map_err(|_| invalid())?;
+    let ids: Option<Vec<Id>> = query.id.split(',').map(Id::parse).collect();
+    let ids = ids.filter(|ids| ids.len() <= NAMES_MAX).ok_or_else(invalid)?;
     let names = state.names_of(ids).await;
     Ok(axum::Json(Names { names }))
 }
@@ -190,17 +191,17 @@ pub(crate) async fn names(
 #[utoipa::path(get, path = "/api/v1/admin/people/{id}", operation_id = "person", params(("id" = String, Path)),
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem)))]
-pub(crate) async fn person(
-    FromState(state): FromState<Arc<State>>,
+pub(crate) async fn get_any(
+    State(state): State<Arc<AppState>>,
     Path(id): Path<String>,
-    Signed(user): Signed,
+    AuthUser(user): AuthUser,
 ) -> Result<axum::Json<AccountBody>, Problem> {
     state.limit_command(&user)?;
-    if !user.oversees() {
-        return Err(Problem::reason(Reason::Auth).because("for operators and auditors"));
+    if !user.can_audit() {
+        return Err(Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role"));
     }
     let id = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
-    let person = state.person(&id, Wish::Look).await?;
+    let person = state.account_command(&id, Wish::Look).await?;
     Ok(axum::Json(AccountBody::from(&*person)))
 }
 
@@ -208,7 +209,7 @@ pub(crate) async fn person(
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = AccountJudgement)]
-pub(crate) struct Judged {
+pub(crate) struct AdministerRequest {
     /// The complete set of roles: `bidder` and `seller` (the defaults), `moderator`, `auditor`, `operator`. An account
     /// without roles can only watch.
     roles: Option<Vec<String>>,
@@ -217,59 +218,59 @@ pub(crate) struct Judged {
 }
 
 /// Set an account's roles or ban it. For operators. Recorded in the audit log.
-#[utoipa::path(put, path = "/api/v1/admin/people/{id}", params(("id" = String, Path)), request_body = Judged,
+#[utoipa::path(put, path = "/api/v1/admin/people/{id}", params(("id" = String, Path)), request_body = AdministerRequest,
     responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem)))]
-pub(crate) async fn judge(
-    FromState(state): FromState<Arc<State>>,
+pub(crate) async fn administer(
+    State(state): State<Arc<AppState>>,
     Path(id): Path<String>,
-    Signed(user): Signed,
-    Json(judged): Json<Judged>,
+    AuthUser(user): AuthUser,
+    Json(request): Json<AdministerRequest>,
 ) -> Result<axum::Json<AccountBody>, Problem> {
     state.limit_command(&user)?;
     if !user.rights.has(Rights::OPERATOR) {
-        return Err(Problem::reason(Reason::Auth).because("for operators"));
+        return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
     }
     let person = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
     // A token outlives a revoked role. Check the stored account, so that a demoted operator cannot restore the role.
-    if is_member(&user.id) {
-        let own = state.person(&user.id, Wish::Look).await?;
+    if is_registered(&user.id) {
+        let own = state.account_command(&user.id, Wish::Look).await?;
         if own.blocked.is_some() || !state.rights_of(&own).has(Rights::OPERATOR) {
-            return Err(Problem::reason(Reason::Auth).because("for operators"));
+            return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
         }
     }
-    let mut wishes = Vec::new();
-    if let Some(roles) = &judged.roles {
+    let mut commands = Vec::new();
+    if let Some(roles) = &request.roles {
         let known = "roles: bidder, seller, moderator, auditor, operator";
-        let unknown = || Problem::reason(Reason::Invalid).because(known);
+        let unknown = || Problem::reason(Reason::Invalid).with_detail(known);
         let rights = crate::auth::rights(roles).ok_or_else(unknown)?;
         let what = format!("roles of {person}: {}", crate::auth::roles(rights).join(" "));
-        wishes.push((Wish::Grant { rights }, what, None));
+        commands.push((Wish::Grant { rights }, what, None));
     }
-    let blocked = judged.blocked.as_ref().map(|reason| !reason.is_empty());
-    if let Some(reason) = judged.blocked {
+    let blocked = request.blocked.as_ref().map(|reason| !reason.is_empty());
+    if let Some(reason) = request.blocked {
         let reason = Some(reason).filter(|reason| !reason.is_empty());
         let what = match reason {
             Some(_) => format!("shut out {person}"),
             None => format!("let {person} in again"),
         };
-        wishes.push((Wish::Block { reason: reason.clone() }, what, reason));
+        commands.push((Wish::Block { reason: reason.clone() }, what, reason));
     }
-    let mut now = None;
-    for (wish, what, why) in wishes {
-        tracing::info!(who = %user.id, %person, ?wish, "an operator's word on an account");
-        now = Some(state.person(&person, wish).await?);
-        state.deed(&user, &what, why.as_deref());
+    let mut account = None;
+    for (command, what, why) in commands {
+        tracing::info!(who = %user.id, %person, ?command, "an operator changes an account");
+        account = Some(state.account_command(&person, command).await?);
+        state.audit(&user, &what, why.as_deref());
     }
-    let now = match now {
-        Some(now) => now,
-        None => state.person(&person, Wish::Look).await?,
+    let account = match account {
+        Some(account) => account,
+        None => state.account_command(&person, Wish::Look).await?,
     };
     if blocked == Some(true) {
-        state.deny(&person);
+        state.revoke_tokens(&person);
     }
     if let Some(blocked) = blocked {
-        crate::auctions::bidders::everywhere(&state, &user, &person, blocked).await?;
+        crate::auctions::bidders::set_banned_everywhere(&state, &user, &person, blocked).await?;
     }
-    Ok(axum::Json(AccountBody::from(&*now)))
+    Ok(axum::Json(AccountBody::from(&*account)))
 }

@@ -12,20 +12,20 @@
 //!
 //! Nodes do not store backups, so they need no credentials for the backup store.
 
-use super::handlers::{Wants, operator, shard};
+use super::handlers::{Access, authorize, parse_shard};
 use crate::{
     auctions::queries::query,
-    edge::State,
+    edge::AppState,
     http::{
         Caller, Json,
-        extract::is_type,
+        extract::has_content_type,
         problem::{EdgeCode, Problem},
     },
-    ports::{AdminFounding, AdminStep},
+    ports::{AdminStep, RestoreRequest},
 };
 use axum::{
     body::{Body, Bytes},
-    extract::{FromRequestParts, Path, Query, Request, State as FromState, rejection::QueryRejection},
+    extract::{FromRequestParts, Path, Query, Request, State, rejection::QueryRejection},
     http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header},
     response::{
         IntoResponse, Response,
@@ -39,18 +39,18 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 use utoipa::ToSchema;
 
 /// Carries the backup's metadata.
-const IMAGE: HeaderName = HeaderName::from_static("rushroom-image");
+const BACKUP_METADATA: HeaderName = HeaderName::from_static("rushroom-image");
 
 #[derive(Deserialize, Debug)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Look {
+pub(crate) struct BackupQuery {
     #[serde(default)]
     dry_run: bool,
 }
 
 #[derive(Deserialize, Debug)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Put {
+pub(crate) struct RestoreQuery {
     #[serde(default)]
     dry_run: bool,
     force: Option<String>,
@@ -60,7 +60,7 @@ pub(crate) struct Put {
 #[derive(Deserialize, ToSchema, Debug)]
 #[schema(as = ShardRecovery)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Recover {
+pub(crate) struct RecoverRequest {
     #[serde(default)]
     dry_run: bool,
     force: Option<String>,
@@ -68,7 +68,7 @@ pub(crate) struct Recover {
     give_up_unreadable: bool,
 }
 
-fn refused(why: Value) -> Response {
+fn conflict(why: Value) -> Response {
     (StatusCode::CONFLICT, axum::Json(why)).into_response()
 }
 
@@ -77,17 +77,17 @@ fn refused(why: Value) -> Response {
 #[utoipa::path(get, path = "/api/v1/admin/shards/{id}/image", params(("id" = u32, Path), ("dry_run" = Option<bool>, Query)),
     responses((status = 200, content((Vec<u8> = "application/octet-stream"), (Value = "application/json"))), (status = 403, body = Problem),
         (status = 409, body = Value)))]
-pub(crate) async fn image(
-    FromState(state): FromState<Arc<State>>,
+pub(crate) async fn download(
+    State(state): State<Arc<AppState>>,
     Path(id): Path<String>,
     Caller(user): Caller,
-    look: Result<Query<Look>, QueryRejection>,
+    params: Result<Query<BackupQuery>, QueryRejection>,
 ) -> Result<Response, Problem> {
-    let who = operator(&state, user.as_ref(), Wants::Act)?;
-    let look = query(look)?;
-    let image = match state.ports.admin.image(shard(&id)?, &who, look.dry_run).await {
+    let who = authorize(&state, user.as_ref(), Access::Write)?;
+    let params = query(params)?;
+    let image = match state.ports.admin.image(parse_shard(&id)?, &who, params.dry_run).await {
         Ok(image) => image,
-        Err(why) => return Ok(refused(why)),
+        Err(why) => return Ok(conflict(why)),
     };
     let Some(body) = image.body else {
         return Ok(axum::Json(image.head).into_response());
@@ -99,7 +99,7 @@ pub(crate) async fn image(
         HeaderValue::from_static("application/octet-stream"),
     );
     if let Ok(head) = HeaderValue::from_str(&image.head.to_string()) {
-        headers.insert(IMAGE, head);
+        headers.insert(BACKUP_METADATA, head);
     }
     Ok(response)
 }
@@ -113,87 +113,89 @@ pub(crate) async fn image(
     responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value),
         (status = 413, body = Problem)))]
 pub(crate) async fn restore(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Path(id): Path<String>,
     Caller(user): Caller,
     request: Request,
 ) -> Result<Response, Problem> {
-    let who = operator(&state, user.as_ref(), Wants::Act)?;
-    let shard = shard(&id)?;
+    let who = authorize(&state, user.as_ref(), Access::Write)?;
+    let shard = parse_shard(&id)?;
     let (mut parts, body) = request.into_parts();
-    let Query(put) = Query::<Put>::from_request_parts(&mut parts, &state)
+    let Query(params) = Query::<RestoreQuery>::from_request_parts(&mut parts, &state)
         .await
-        .map_err(|why| Problem::edge(EdgeCode::BadRequest).because(why.body_text()))?;
-    if !is_type(&parts.headers, "application/octet-stream") {
-        return Err(Problem::edge(EdgeCode::Unsupported).because("send application/octet-stream"));
+        .map_err(|why| Problem::edge(EdgeCode::BadRequest).with_detail(why.body_text()))?;
+    if !has_content_type(&parts.headers, "application/octet-stream") {
+        return Err(Problem::edge(EdgeCode::Unsupported).with_detail("send application/octet-stream"));
     }
-    let Ok(_one) = state.images.try_acquire() else {
-        let busy = "another image is being taken in by this node";
-        return Ok(refused(
+    let Ok(_permit) = state.restore_permits.try_acquire() else {
+        let busy = "this node is already receiving another backup";
+        return Ok(conflict(
             json!({"refused": {"code": "unavailable", "why": busy, "may_be_forced": false}}),
         ));
     };
-    let image = taken_in(&state, &parts.headers, body).await?;
-    let ask = AdminFounding {
+    let image = read_backup(&state, &parts.headers, body).await?;
+    let restore_request = RestoreRequest {
         shard,
         who,
-        force: put.force,
-        dry_run: put.dry_run,
+        force: params.force,
+        dry_run: params.dry_run,
         image: Some(image),
         give_up_unreadable: false,
     };
-    Ok(told(&parts.headers, state.ports.admin.found(ask)).await)
+    Ok(respond_with_progress(&parts.headers, state.ports.admin.restore(restore_request)).await)
 }
 
 /// Recover a shard that has permanently lost its majority, from this node's replica. Without `force`, it only reports
 /// the surviving state. Closed auctions that are unreadable on this node are listed in `unreadable` and are dropped
 /// only with `give_up_unreadable`.
-#[utoipa::path(post, path = "/api/v1/admin/shards/{id}/unsafe-recover", params(("id" = u32, Path)), request_body = Recover,
+#[utoipa::path(post, path = "/api/v1/admin/shards/{id}/unsafe-recover", params(("id" = u32, Path)), request_body = RecoverRequest,
     responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value)))]
 pub(crate) async fn recover(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Path(id): Path<String>,
     Caller(user): Caller,
     headers: HeaderMap,
-    Json(put): Json<Recover>,
+    Json(params): Json<RecoverRequest>,
 ) -> Result<Response, Problem> {
-    let who = operator(&state, user.as_ref(), Wants::Act)?;
-    let ask = AdminFounding {
-        shard: shard(&id)?,
+    let who = authorize(&state, user.as_ref(), Access::Write)?;
+    let restore_request = RestoreRequest {
+        shard: parse_shard(&id)?,
         who,
-        force: put.force,
-        dry_run: put.dry_run,
+        force: params.force,
+        dry_run: params.dry_run,
         image: None,
-        give_up_unreadable: put.give_up_unreadable,
+        give_up_unreadable: params.give_up_unreadable,
     };
-    Ok(told(&headers, state.ports.admin.found(ask)).await)
+    Ok(respond_with_progress(&headers, state.ports.admin.restore(restore_request)).await)
 }
 
 /// Reads an uploaded backup into memory, within the size limit and idle timeout.
-async fn taken_in(state: &State, headers: &HeaderMap, body: Body) -> Result<Bytes, Problem> {
+async fn read_backup(state: &AppState, headers: &HeaderMap, body: Body) -> Result<Bytes, Problem> {
     let max = state.options.image_max;
-    let too_large = || Problem::edge(EdgeCode::TooLarge).because(format!("an image is at most {max} bytes"));
+    let too_large = || Problem::edge(EdgeCode::TooLarge).with_detail(format!("a backup may have at most {max} bytes"));
     let length = headers
         .get(header::CONTENT_LENGTH)
         .and_then(|v| v.to_str().ok()?.parse::<u64>().ok());
     if length.is_some_and(|length| length > max) {
         return Err(too_large());
     }
-    let (mut pieces, mut image) = (body.into_data_stream(), Vec::new());
-    let pause = Duration::from_millis(state.options.request_ms);
+    let (mut chunks, mut image) = (body.into_data_stream(), Vec::new());
+    let idle_timeout = Duration::from_millis(state.options.request_ms);
     loop {
-        let piece = tokio::time::timeout(pause, pieces.next()).await;
-        match piece.map_err(|_| Problem::edge(EdgeCode::Timeout).because("the image broke off"))? {
+        let chunk = tokio::time::timeout(idle_timeout, chunks.next()).await;
+        match chunk.map_err(|_| Problem::edge(EdgeCode::Timeout).with_detail("the backup upload was interrupted"))? {
             None => return Ok(image.into()),
-            Some(Err(_)) => return Err(Problem::edge(EdgeCode::BadRequest).because("the image broke off")),
-            Some(Ok(piece)) if image.len() as u64 + piece.len() as u64 > max => return Err(too_large()),
-            Some(Ok(piece)) => image.extend_from_slice(&piece),
+            Some(Err(_)) => {
+                return Err(Problem::edge(EdgeCode::BadRequest).with_detail("the backup upload was interrupted"));
+            }
+            Some(Ok(chunk)) if image.len() as u64 + chunk.len() as u64 > max => return Err(too_large()),
+            Some(Ok(chunk)) => image.extend_from_slice(&chunk),
         }
     }
 }
 
 /// Responds with all updates as server-sent events, or with only the result.
-async fn told(headers: &HeaderMap, mut steps: BoxStream<'static, AdminStep>) -> Response {
+async fn respond_with_progress(headers: &HeaderMap, mut steps: BoxStream<'static, AdminStep>) -> Response {
     let accept = headers
         .get(header::ACCEPT)
         .and_then(|v| v.to_str().ok())
@@ -213,7 +215,7 @@ async fn told(headers: &HeaderMap, mut steps: BoxStream<'static, AdminStep>) -> 
         match step {
             AdminStep::Progress(_) => {}
             AdminStep::Done(what) => return axum::Json(what).into_response(),
-            AdminStep::Refused(why) => return refused(why),
+            AdminStep::Refused(why) => return conflict(why),
         }
     }
     Problem::edge(EdgeCode::Timeout).into_response()

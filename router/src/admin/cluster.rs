@@ -1,8 +1,8 @@
 //! Endpoints of the cluster page. Outside demo mode, only operators and auditors can see it, and it cannot stop nodes.
 
-use super::handlers::{self, Wants};
+use super::handlers::{self, Access};
 use crate::{
-    edge::State,
+    edge::AppState,
     http::{
         Caller,
         problem::{EdgeCode, Problem},
@@ -11,7 +11,7 @@ use crate::{
 };
 use auction::Reason;
 use axum::{
-    extract::{Path, State as FromState},
+    extract::{Path, State},
     http::StatusCode,
 };
 use placement::NodeId;
@@ -20,10 +20,10 @@ use std::sync::Arc;
 /// Get the status of nodes, shards, leaders and streams.
 #[utoipa::path(get, path = "/api/v1/cluster", responses((status = 200, body = serde_json::Value), (status = 403, body = Problem)))]
 pub(crate) async fn status(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Caller(user): Caller,
 ) -> Result<axum::Json<serde_json::Value>, Problem> {
-    handlers::may(state.options.demo, user.as_ref(), Wants::Look)?;
+    handlers::check_access(state.options.demo, user.as_ref(), Access::Read)?;
     Ok(axum::Json(state.ports.admin.status().await))
 }
 
@@ -31,23 +31,23 @@ pub(crate) async fn status(
 #[utoipa::path(post, path = "/api/v1/admin/nodes/{id}/stop", params(("id" = u64, Path)),
     responses((status = 202), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn stop(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Path(node): Path<String>,
     Caller(user): Caller,
 ) -> Result<StatusCode, Problem> {
     if !state.options.demo {
-        return Err(Problem::reason(Reason::Auth).because("nodes are stopped from a page in demos only"));
+        return Err(Problem::reason(Reason::Auth).with_detail("stopping nodes requires demo mode"));
     }
     let node = node
         .parse()
-        .map_err(|_| Problem::reason(Reason::NotFound).because("no such node"))?;
+        .map_err(|_| Problem::reason(Reason::NotFound).with_detail("no such node"))?;
     let who = user.map_or_else(|| "nobody in particular".to_owned(), |u| u.id.to_string());
     tracing::warn!(target: "rushroom::audit", who, node, "a node is stopped from the cluster page");
     match state.ports.admin.stop_node(NodeId(node)).await {
         Ok(()) => Ok(StatusCode::ACCEPTED),
-        Err(PortError::NotFound) => Err(Problem::reason(Reason::NotFound).because("no such node")),
+        Err(PortError::NotFound) => Err(Problem::reason(Reason::NotFound).with_detail("no such node")),
         Err(error) => {
-            tracing::warn!(node, %error, "a node could not be stopped");
+            tracing::warn!(node, %error, "failed to stop a node");
             Err(Problem::edge(EdgeCode::Unavailable))
         }
     }

@@ -3,38 +3,38 @@
 //! The edge uses them only occasionally, so a probe lets operators see an outage before users do. Redis and the archive
 //! are in constant use and report their own failures. The results only produce warnings and never block a request.
 
-use crate::edge::State;
+use crate::edge::AppState;
 use std::{sync::Weak, time::Duration};
 use tokio::time;
 
-const LOOK: Duration = Duration::from_secs(10);
-const PATIENCE: Duration = Duration::from_secs(3);
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Runs until the edge is dropped.
-pub(crate) async fn run(state: Weak<State>) {
+pub(crate) async fn run(state: Weak<AppState>) {
     loop {
         let Some(state) = state.upgrade() else { return };
-        let found = look(&state).await;
-        *state.missed.lock() = found;
+        let warnings = probe(&state).await;
+        *state.probe_warnings.lock() = warnings;
         drop(state);
-        time::sleep(LOOK).await;
+        time::sleep(PROBE_INTERVAL).await;
     }
 }
 
 /// Returns a warning for each unreachable dependency.
-async fn look(state: &State) -> Vec<String> {
-    let mut missing = Vec::new();
+async fn probe(state: &AppState) -> Vec<String> {
+    let mut warnings = Vec::new();
     if let Some(store) = &state.ports.goods {
-        let told = time::timeout(PATIENCE, store.answers()).await;
-        if !matches!(told, Ok(Ok(()))) {
-            missing.push("the store of pictures and films gives no answer: none are taken in or shown".to_owned());
+        let result = time::timeout(PROBE_TIMEOUT, store.answers()).await;
+        if !matches!(result, Ok(Ok(()))) {
+            warnings.push("the item media store gives no answer: uploads and downloads fail".to_owned());
         }
     }
-    for known in &state.providers {
-        let told = time::timeout(PATIENCE, known.provider.answers()).await;
-        if !matches!(told, Ok(Ok(()))) {
-            missing.push(format!("{} gives no answer: nobody new signs in there", known.label));
+    for entry in &state.providers {
+        let result = time::timeout(PROBE_TIMEOUT, entry.provider.probe()).await;
+        if !matches!(result, Ok(Ok(()))) {
+            warnings.push(format!("{} gives no answer: new logins fail", entry.label));
         }
     }
-    missing
+    warnings
 }

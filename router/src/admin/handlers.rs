@@ -6,7 +6,7 @@
 
 use crate::{
     auth::{User, wall_ms},
-    edge::State,
+    edge::AppState,
     http::{
         Caller, Json,
         problem::{EdgeCode, Problem},
@@ -15,7 +15,7 @@ use crate::{
 };
 use auction::{Reason, Rights};
 use axum::{
-    extract::{Path, State as FromState},
+    extract::{Path, State},
     http::StatusCode,
     response::{
         IntoResponse, Response,
@@ -30,15 +30,15 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 use utoipa::ToSchema;
 
 /// Polling interval of the overview stream.
-const PACE: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Default lifetime of a placement override.
-const HOURS: u64 = 168;
+const DEFAULT_OVERRIDE_HOURS: u64 = 168;
 
 /// A change to the cluster map.
 #[derive(Deserialize, ToSchema, Debug)]
 #[schema(as = MapChange)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
-enum Wanted {
+enum MapChangeRequest {
     Drain { node: u64 },
     Resume { node: u64 },
     Weight { node: u64, weight: u32 },
@@ -54,14 +54,14 @@ enum Wanted {
     Go {},
     Upgrade { to: u32 },
     Restart { node: u64 },
-    Join(Joins),
+    Join(JoinRequest),
 }
 
 /// A node that is added manually. A node with `cluster.join` set adds itself.
 #[derive(Deserialize, ToSchema, Debug)]
 #[schema(as = JoiningNode)]
 #[serde(deny_unknown_fields)]
-struct Joins {
+struct JoinRequest {
     id: u64,
     zone: String,
     region: String,
@@ -84,8 +84,8 @@ fn one() -> u32 {
 #[derive(Deserialize, ToSchema, Debug)]
 #[schema(as = MapAsk)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Ask {
-    change: Wanted,
+pub(crate) struct ChangeRequest {
+    change: MapChangeRequest,
     #[serde(default)]
     dry_run: bool,
     version: Option<u64>,
@@ -96,45 +96,48 @@ pub(crate) struct Ask {
 #[derive(Deserialize, ToSchema, Debug)]
 #[schema(as = LeaderTransfer)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Transfer {
+pub(crate) struct TransferRequest {
     to: Option<u64>,
     force: Option<String>,
     #[serde(default)]
     dry_run: bool,
 }
 
-impl Wanted {
+impl MapChangeRequest {
     fn change(self, owner: &str) -> Change {
         let wish = |shard, wish, hours: Option<u64>| {
             Change::Override(Override {
                 shard: ShardId(shard),
                 wish,
                 owner: owner.to_owned(),
-                until_ms: wall_ms() + hours.unwrap_or(HOURS).min(HOURS * 52) * 3_600_000,
+                until_ms: wall_ms()
+                    + hours.unwrap_or(DEFAULT_OVERRIDE_HOURS).min(DEFAULT_OVERRIDE_HOURS * 52) * 3_600_000,
             })
         };
         match self {
-            Wanted::Drain { node } => Change::Drain(NodeId(node)),
-            Wanted::Resume { node } => Change::Resume(NodeId(node)),
-            Wanted::Weight { node, weight } => Change::Weight(NodeId(node), weight),
-            Wanted::Decommission { node } => Change::Decommission(NodeId(node)),
-            Wanted::Move { shard, from, to } => Change::Move {
+            MapChangeRequest::Drain { node } => Change::Drain(NodeId(node)),
+            MapChangeRequest::Resume { node } => Change::Resume(NodeId(node)),
+            MapChangeRequest::Weight { node, weight } => Change::Weight(NodeId(node), weight),
+            MapChangeRequest::Decommission { node } => Change::Decommission(NodeId(node)),
+            MapChangeRequest::Move { shard, from, to } => Change::Move {
                 shard: ShardId(shard),
                 from: NodeId(from),
                 to: NodeId(to),
                 owner: owner.to_owned(),
             },
-            Wanted::Pin { shard, node, hours } => wish(shard, Wish::Pin(NodeId(node)), hours),
-            Wanted::Exclude { shard, node, hours } => wish(shard, Wish::Exclude(NodeId(node)), hours),
-            Wanted::PreferLeader { shard, node, hours } => wish(shard, Wish::PreferLeader(NodeId(node)), hours),
-            Wanted::Lift { shard, node } => Change::Lift(ShardId(shard), NodeId(node)),
-            Wanted::Cancel { shard } => Change::Cancel(shard.map(ShardId)),
-            Wanted::Rebalance {} => Change::Rebalance,
-            Wanted::Pause {} => Change::Pause,
-            Wanted::Go {} => Change::Go,
-            Wanted::Upgrade { to } => Change::Upgrade(to),
-            Wanted::Restart { node } => Change::Restart(NodeId(node)),
-            Wanted::Join(node) => Change::Join(Node {
+            MapChangeRequest::Pin { shard, node, hours } => wish(shard, Wish::Pin(NodeId(node)), hours),
+            MapChangeRequest::Exclude { shard, node, hours } => wish(shard, Wish::Exclude(NodeId(node)), hours),
+            MapChangeRequest::PreferLeader { shard, node, hours } => {
+                wish(shard, Wish::PreferLeader(NodeId(node)), hours)
+            }
+            MapChangeRequest::Lift { shard, node } => Change::Lift(ShardId(shard), NodeId(node)),
+            MapChangeRequest::Cancel { shard } => Change::Cancel(shard.map(ShardId)),
+            MapChangeRequest::Rebalance {} => Change::Rebalance,
+            MapChangeRequest::Pause {} => Change::Pause,
+            MapChangeRequest::Go {} => Change::Go,
+            MapChangeRequest::Upgrade { to } => Change::Upgrade(to),
+            MapChangeRequest::Restart { node } => Change::Restart(NodeId(node)),
+            MapChangeRequest::Join(node) => Change::Join(Node {
                 id: NodeId(node.id),
                 zone: node.zone,
                 region: node.region,
@@ -149,106 +152,107 @@ impl Wanted {
 
 /// The access level that an endpoint requires.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Wants {
-    Look,
-    Act,
+pub(crate) enum Access {
+    Read,
+    Write,
 }
 
 /// Checks that the admin API is enabled and the caller is authorized. Returns the caller's name for the audit log.
-pub(crate) fn operator(state: &State, user: Option<&User>, wants: Wants) -> Result<String, Problem> {
+pub(crate) fn authorize(state: &AppState, user: Option<&User>, access: Access) -> Result<String, Problem> {
     if !state.options.admin {
         return Err(Problem::edge(EdgeCode::NoSuchPath));
     }
-    may(state.options.demo, user, wants)
+    check_access(state.options.demo, user, access)
 }
 
 /// Operators may read and write, and auditors may read. In demo mode everyone is an operator.
-pub(crate) fn may(demo: bool, user: Option<&User>, wants: Wants) -> Result<String, Problem> {
+pub(crate) fn check_access(demo: bool, user: Option<&User>, access: Access) -> Result<String, Problem> {
     match user {
         Some(user) if demo || user.rights.has(Rights::OPERATOR) => Ok(user.id.to_string()),
-        Some(user) if wants == Wants::Look && user.rights.has(Rights::AUDITOR) => Ok(user.id.to_string()),
+        Some(user) if access == Access::Read && user.rights.has(Rights::AUDITOR) => Ok(user.id.to_string()),
         None if demo => Ok("demo".into()),
-        None => Err(Problem::unsigned("only operators may ask this")),
-        Some(_) => Err(Problem::reason(Reason::Auth).because("only operators may ask this")),
+        None => Err(Problem::unauthenticated("requires the operator role")),
+        Some(_) => Err(Problem::reason(Reason::Auth).with_detail("requires the operator role")),
     }
 }
 
-pub(crate) fn shard(text: &str) -> Result<ShardId, Problem> {
+pub(crate) fn parse_shard(text: &str) -> Result<ShardId, Problem> {
     let id = text
         .parse()
-        .map_err(|_| Problem::reason(Reason::NotFound).because("no such shard"))?;
+        .map_err(|_| Problem::reason(Reason::NotFound).with_detail("no such shard"))?;
     Ok(ShardId(id))
 }
 
 /// Get the cluster map, node liveness, leaders, moves in progress, history and audit entries.
 #[utoipa::path(get, path = "/api/v1/admin/overview", responses((status = 200, body = Value), (status = 403, body = Problem)))]
 pub(crate) async fn overview(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Caller(user): Caller,
 ) -> Result<axum::Json<Value>, Problem> {
-    operator(&state, user.as_ref(), Wants::Look)?;
+    authorize(&state, user.as_ref(), Access::Read)?;
     Ok(axum::Json(state.ports.admin.overview().await))
 }
 
 /// Stream the overview as server-sent events, one per change.
 #[utoipa::path(get, path = "/api/v1/admin/events",
     responses((status = 200, content_type = "text/event-stream", body = String), (status = 403, body = Problem)))]
-pub(crate) async fn events(FromState(state): FromState<Arc<State>>, Caller(user): Caller) -> Result<Response, Problem> {
-    operator(&state, user.as_ref(), Wants::Look)?;
+pub(crate) async fn events(State(state): State<Arc<AppState>>, Caller(user): Caller) -> Result<Response, Problem> {
+    authorize(&state, user.as_ref(), Access::Read)?;
     let admin = state.ports.admin.clone();
-    let looks = stream::unfold(
+    let events_stream = stream::unfold(
         (admin, None),
-        |(admin, seen): (Arc<dyn Admin>, Option<Value>)| async move {
+        |(admin, last): (Arc<dyn Admin>, Option<Value>)| async move {
             loop {
                 let now = admin.overview().await;
-                if seen.as_ref() != Some(&now) {
+                if last.as_ref() != Some(&now) {
                     let event = Event::default().event("overview").data(now.to_string());
                     return Some((Ok::<_, Infallible>(event), (admin, Some(now))));
                 }
-                tokio::time::sleep(PACE).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         },
     );
-    Ok(Sse::new(looks).keep_alive(KeepAlive::default()).into_response())
+    Ok(Sse::new(events_stream).keep_alive(KeepAlive::default()).into_response())
 }
 
 /// Explain a shard's placement.
 #[utoipa::path(get, path = "/api/v1/admin/shards/{id}", params(("id" = u32, Path)),
     responses((status = 200, body = Value), (status = 403, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn explain(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Path(id): Path<String>,
     Caller(user): Caller,
 ) -> Result<axum::Json<Value>, Problem> {
-    operator(&state, user.as_ref(), Wants::Look)?;
-    let told = state.ports.admin.explain(shard(&id)?).await;
-    told.map(axum::Json)
-        .ok_or_else(|| Problem::reason(Reason::NotFound).because("no such shard"))
+    authorize(&state, user.as_ref(), Access::Read)?;
+    let result = state.ports.admin.explain(parse_shard(&id)?).await;
+    result
+        .map(axum::Json)
+        .ok_or_else(|| Problem::reason(Reason::NotFound).with_detail("no such shard"))
 }
 
 /// Plan a change to the cluster map and apply it, unless `dry_run` is set. Returns 409 with the reason if rejected.
-#[utoipa::path(post, path = "/api/v1/admin/changes", request_body = Ask,
+#[utoipa::path(post, path = "/api/v1/admin/changes", request_body = ChangeRequest,
     responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value)))]
 pub(crate) async fn change(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Caller(user): Caller,
-    Json(ask): Json<Ask>,
+    Json(request): Json<ChangeRequest>,
 ) -> Result<Response, Problem> {
-    let who = operator(&state, user.as_ref(), Wants::Act)?;
-    let newest = match &ask.change {
-        Wanted::Join(node) => node.newest,
+    let who = authorize(&state, user.as_ref(), Access::Write)?;
+    let newest = match &request.change {
+        MapChangeRequest::Join(node) => node.newest,
         _ => 0,
     };
-    let ask = AdminChange {
+    let request = AdminChange {
         newest,
-        change: ask.change.change(&who),
+        change: request.change.change(&who),
         who,
-        force: ask.force,
-        version: ask.version,
-        dry_run: ask.dry_run,
+        force: request.force,
+        version: request.version,
+        dry_run: request.dry_run,
     };
-    Ok(match state.ports.admin.change(ask).await {
-        Ok(told) => axum::Json(told).into_response(),
+    Ok(match state.ports.admin.change(request).await {
+        Ok(result) => axum::Json(result).into_response(),
         Err(why) => (StatusCode::CONFLICT, axum::Json(why)).into_response(),
     })
 }
@@ -256,34 +260,34 @@ pub(crate) async fn change(
 /// List the nodes' builds and the highest cluster version that each supports.
 #[utoipa::path(get, path = "/api/v1/admin/versions", responses((status = 200, body = Value), (status = 403, body = Problem)))]
 pub(crate) async fn versions(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Caller(user): Caller,
 ) -> Result<axum::Json<Value>, Problem> {
-    operator(&state, user.as_ref(), Wants::Look)?;
+    authorize(&state, user.as_ref(), Access::Read)?;
     Ok(axum::Json(state.ports.admin.versions().await))
 }
 
 /// Transfer a shard's leadership. Returns 409 with the reason if rejected.
-#[utoipa::path(post, path = "/api/v1/admin/shards/{id}/leader", params(("id" = u32, Path)), request_body = Transfer,
+#[utoipa::path(post, path = "/api/v1/admin/shards/{id}/leader", params(("id" = u32, Path)), request_body = TransferRequest,
     responses((status = 200, body = Value), (status = 403, body = Problem), (status = 409, body = Value)))]
 pub(crate) async fn transfer(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Path(id): Path<String>,
     Caller(user): Caller,
-    Json(ask): Json<Transfer>,
+    Json(request): Json<TransferRequest>,
 ) -> Result<Response, Problem> {
-    let who = operator(&state, user.as_ref(), Wants::Act)?;
-    let shard = shard(&id)?;
-    let how = AdminTransfer {
+    let who = authorize(&state, user.as_ref(), Access::Write)?;
+    let shard = parse_shard(&id)?;
+    let options = AdminTransfer {
         who,
-        force: ask.force,
-        dry_run: ask.dry_run,
+        force: request.force,
+        dry_run: request.dry_run,
     };
-    let moved = state.ports.admin.transfer(shard, ask.to.map(NodeId), how).await;
+    let moved = state.ports.admin.transfer(shard, request.to.map(NodeId), options).await;
     Ok(match moved {
         Ok(leader) => {
-            let told = serde_json::json!({"shard": shard.0, "leader": leader.0, "done": !ask.dry_run});
-            axum::Json(told).into_response()
+            let result = serde_json::json!({"shard": shard.0, "leader": leader.0, "done": !request.dry_run});
+            axum::Json(result).into_response()
         }
         Err(why) => (StatusCode::CONFLICT, axum::Json(why)).into_response(),
     })
@@ -292,7 +296,7 @@ pub(crate) async fn transfer(
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::{Ask, Rights, User, Wants, may};
+    use super::{Access, ChangeRequest, Rights, User, check_access};
     use auction::Id;
     use placement::Change;
 
@@ -306,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn operators_act_auditors_look_and_others_do_neither() {
+    fn operators_write_auditors_read_and_others_are_denied() {
         // rights | may read | may write
         let table = [
             (Rights::OPERATOR, true, true),
@@ -314,19 +318,31 @@ mod tests {
             (Rights::MEMBER.and(Rights::MODERATOR), false, false),
             (Rights::default(), false, false),
         ];
-        for (rights, look, act) in table {
+        for (rights, can_read, can_write) in table {
             let user = user(rights);
-            assert_eq!(may(false, Some(&user), Wants::Look).is_ok(), look, "{rights:?} looks");
-            assert_eq!(may(false, Some(&user), Wants::Act).is_ok(), act, "{rights:?} acts");
-            assert_eq!(may(true, Some(&user), Wants::Act).unwrap(), "olga", "a demo");
+            assert_eq!(
+                check_access(false, Some(&user), Access::Read).is_ok(),
+                can_read,
+                "{rights:?} looks"
+            );
+            assert_eq!(
+                check_access(false, Some(&user), Access::Write).is_ok(),
+                can_write,
+                "{rights:?} acts"
+            );
+            assert_eq!(
+                check_access(true, Some(&user), Access::Write).unwrap(),
+                "olga",
+                "a demo"
+            );
         }
-        assert!(may(false, None, Wants::Look).is_err());
-        assert_eq!(may(true, None, Wants::Act).unwrap(), "demo");
+        assert!(check_access(false, None, Access::Read).is_err());
+        assert_eq!(check_access(true, None, Access::Write).unwrap(), "demo");
     }
 
     #[test]
-    fn an_upgrade_can_be_asked_for() {
-        let ask: Ask = serde_json::from_str(r#"{"change":{"kind":"upgrade","to":2}}"#).unwrap();
-        assert_eq!(ask.change.change("olga"), Change::Upgrade(2));
+    fn an_upgrade_request_parses() {
+        let request: ChangeRequest = serde_json::from_str(r#"{"change":{"kind":"upgrade","to":2}}"#).unwrap();
+        assert_eq!(request.change.change("olga"), Change::Upgrade(2));
     }
 }

@@ -4,16 +4,15 @@
 //! `ws::inbound`, so [`ClientFrame`] exists only for its schema. The integration tests validate both against real
 //! connections.
 
-use super::openapi::described;
+use super::openapi::document;
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 
 /// A WebSocket frame sent by the client.
 #[derive(ToSchema)]
 #[serde(tag = "t", rename_all = "lowercase")]
-#[schema(as = ClientFrame)]
-#[expect(dead_code, reason = "a description")]
-pub(super) enum Heard {
+#[expect(dead_code, reason = "schema only")]
+pub(super) enum ClientFrame {
     /// Authenticates the connection.
     Hello { token: String },
     /// Subscribes to an auction. Resumes after `offset` if both `epoch` and `offset` are given.
@@ -55,14 +54,14 @@ pub(super) enum Heard {
 }
 
 /// Collects the names of the schemas that a value references.
-fn named(value: &Value, found: &mut Vec<String>) {
+fn collect_refs(value: &Value, found: &mut Vec<String>) {
     match value {
         Value::Object(fields) => {
             let name = fields.get("$ref").and_then(Value::as_str);
             found.extend(name.and_then(|name| name.rsplit('/').next()).map(str::to_owned));
-            fields.values().for_each(|field| named(field, found));
+            fields.values().for_each(|field| collect_refs(field, found));
         }
-        Value::Array(items) => items.iter().for_each(|item| named(item, found)),
+        Value::Array(items) => items.iter().for_each(|item| collect_refs(item, found)),
         _ => {}
     }
 }
@@ -74,8 +73,8 @@ fn messages(schemas: &Value, side: &str) -> Map<String, Value> {
         .filter_map(|frame| {
             let t = frame["properties"]["t"]["enum"][0].as_str()?;
             let mut message = json!({"name": t, "contentType": "application/json", "payload": frame});
-            if let Some(what) = frame.get("description") {
-                message["summary"] = what.clone();
+            if let Some(description) = frame.get("description") {
+                message["summary"] = description.clone();
             }
             Some((format!("{side}.{t}"), message))
         })
@@ -85,22 +84,22 @@ fn messages(schemas: &Value, side: &str) -> Map<String, Value> {
 /// The AsyncAPI document of `/ws`, as JSON.
 #[must_use]
 pub fn asyncapi() -> String {
-    let api = described();
+    let api = document();
     let all = &api["components"]["schemas"];
     let (from_client, from_server) = (messages(all, "ClientFrame"), messages(all, "ServerFrame"));
     let mut schemas = Map::new();
-    let mut wanted = Vec::new();
-    let said: Map<String, Value> = from_client.clone().into_iter().chain(from_server.clone()).collect();
-    named(&json!(said), &mut wanted);
-    while let Some(name) = wanted.pop() {
+    let mut pending = Vec::new();
+    let frames: Map<String, Value> = from_client.clone().into_iter().chain(from_server.clone()).collect();
+    collect_refs(&json!(frames), &mut pending);
+    while let Some(name) = pending.pop() {
         if !schemas.contains_key(&name) {
-            named(&all[&name], &mut wanted);
+            collect_refs(&all[&name], &mut pending);
             schemas.insert(name.clone(), all[&name].clone());
         }
     }
-    let place = |name: &String| json!({"$ref": format!("#/channels/edge/messages/{name}")});
-    let of = |side: &Map<String, Value>| side.keys().map(place).collect::<Vec<_>>();
-    let listed: Map<String, Value> = said
+    let reference = |name: &String| json!({"$ref": format!("#/channels/edge/messages/{name}")});
+    let of = |side: &Map<String, Value>| side.keys().map(reference).collect::<Vec<_>>();
+    let listed: Map<String, Value> = frames
         .keys()
         .map(|name| (name.clone(), json!({"$ref": format!("#/components/messages/{name}")})))
         .collect();
@@ -114,13 +113,16 @@ pub fn asyncapi() -> String {
             "hear": {"action": "receive", "channel": {"$ref": "#/channels/edge"}, "messages": of(&from_client)},
             "say": {"action": "send", "channel": {"$ref": "#/channels/edge"}, "messages": of(&from_server)},
         },
-        "components": {"messages": said, "schemas": schemas},
+        "components": {"messages": frames, "schemas": schemas},
     });
     serde_json::to_string_pretty(&api).unwrap_or_default()
 }
 
 pub(super) async fn serve() -> impl axum::response::IntoResponse {
     // Built once, because the endpoint is public and the document is constant.
-    static SAID: std::sync::LazyLock<String> = std::sync::LazyLock::new(asyncapi);
-    ([(axum::http::header::CONTENT_TYPE, "application/json")], SAID.as_str())
+    static DOCUMENT: std::sync::LazyLock<String> = std::sync::LazyLock::new(asyncapi);
+    (
+        [(axum::http::header::CONTENT_TYPE, "application/json")],
+        DOCUMENT.as_str(),
+    )
 }

@@ -14,7 +14,7 @@ use crate::{
     auctions::{bidders, commands, queries},
     auth::login,
     chat::moderation,
-    edge::{RATE, State},
+    edge::{AppState, REQUEST_QUOTA},
     history,
     http::{
         Peer,
@@ -24,14 +24,14 @@ use crate::{
     item_media::{self, jobs, tus},
     orders::{self, receipt},
     push, recordings, search,
-    util::rate_limit::Left,
+    util::rate_limit::Quota,
     video::{stream_key, whip_whep},
     ws,
 };
 pub use asyncapi::asyncapi;
 use axum::{
     Router,
-    extract::{Request, State as FromState, ws::WebSocketUpgrade, ws::rejection::WebSocketUpgradeRejection},
+    extract::{Request, State, ws::WebSocketUpgrade, ws::rejection::WebSocketUpgradeRejection},
     handler::Handler,
     http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header},
     middleware::{self, Next},
@@ -43,13 +43,13 @@ use std::{cell::Cell, sync::Arc, time::Duration};
 use tower_http::compression::CompressionLayer;
 
 /// Builds the edge's router.
-pub(crate) fn app(state: Arc<State>, extra: Router) -> Router {
+pub(crate) fn app(state: Arc<AppState>, extra: Router) -> Router {
     Router::new()
         .route("/api/v1/openapi.json", get(openapi::serve))
         .route("/api/v1/asyncapi.json", get(asyncapi::serve))
         .route("/api/v1/problems", get(problem_catalog::list))
         .route("/api/v1/auth/guest", post(guest::guest))
-        .route("/api/v1/auth/providers", get(login::handlers::ways))
+        .route("/api/v1/auth/providers", get(login::handlers::providers))
         .route("/.well-known/jwks.json", get(login::handlers::jwks))
         .route("/api/v1/cluster", get(cluster::status))
         .route("/api/v1/admin/nodes/{id}/stop", post(cluster::stop))
@@ -60,23 +60,23 @@ pub(crate) fn app(state: Arc<State>, extra: Router) -> Router {
         .route("/api/v1/admin/changes", post(admin::handlers::change))
         .route("/api/v1/admin/versions", get(admin::handlers::versions))
         .route("/media/{session}", delete(whip_whep::end).patch(whip_whep::patch))
-        .route("/media/{session}/layer", put(whip_whep::choose))
-        .merge(of_auctions(&state))
+        .route("/media/{session}/layer", put(whip_whep::select_layer))
+        .merge(sharded_routes(&state))
         .method_not_allowed_fallback(async || Problem::edge(EdgeCode::Method))
         .with_state(state.clone())
         .merge(extra)
         .fallback(fallback.layer(CompressionLayer::new()))
-        .layer(middleware::from_fn_with_state(state.clone(), within_time))
-        .layer(middleware::from_fn(rates))
-        .merge(of_copies(&state))
-        .merge(of_uploads(&state))
-        .layer(middleware::from_fn_with_state(state, headers))
+        .layer(middleware::from_fn_with_state(state.clone(), request_timeout))
+        .layer(middleware::from_fn(rate_limit_headers))
+        .merge(backup_routes(&state))
+        .merge(upload_routes(&state))
+        .layer(middleware::from_fn_with_state(state, common_headers))
 }
 
 /// Backup and restore routes, which are exempt from the request timeout.
-fn of_copies(state: &Arc<State>) -> Router {
+fn backup_routes(state: &Arc<AppState>) -> Router {
     Router::new()
-        .route("/api/v1/admin/shards/{id}/image", get(backup::image))
+        .route("/api/v1/admin/shards/{id}/image", get(backup::download))
         .route("/api/v1/admin/shards/{id}/restore", post(backup::restore))
         .route("/api/v1/admin/shards/{id}/unsafe-recover", post(backup::recover))
         .method_not_allowed_fallback(async || Problem::edge(EdgeCode::Method))
@@ -84,58 +84,43 @@ fn of_copies(state: &Arc<State>) -> Router {
 }
 
 /// Upload routes, which are exempt from the request timeout.
-fn of_uploads(state: &Arc<State>) -> Router {
+fn upload_routes(state: &Arc<AppState>) -> Router {
     Router::new()
         .route(
             "/api/v1/uploads/{upload}",
-            axum::routing::head(tus::look)
-                .patch(tus::more)
-                .delete(tus::end)
-                .post(tus::as_meant),
+            axum::routing::head(tus::offset)
+                .patch(tus::append)
+                .delete(tus::terminate)
+                .post(tus::method_override),
         )
         .method_not_allowed_fallback(async || Problem::edge(EdgeCode::Method))
-        .route_layer(middleware::from_fn(tus::speak))
-        .route_layer(middleware::from_fn_with_state(state.clone(), map_known))
+        .route_layer(middleware::from_fn(tus::check_version))
+        .route_layer(middleware::from_fn_with_state(state.clone(), require_cluster_map))
         .with_state(state.clone())
 }
 
 /// Routes that address an auction or an account. They need the cluster map to find its shard.
-fn of_auctions(state: &Arc<State>) -> Router<Arc<State>> {
+fn sharded_routes(state: &Arc<AppState>) -> Router<Arc<AppState>> {
     Router::new()
         .route("/api/v1/auctions", get(queries::list).post(commands::create))
-        .route("/auth/{provider}", get(login::handlers::begin))
-        .route("/auth/{provider}/callback", get(login::handlers::callback))
-        .route("/api/v1/auth/refresh", post(login::handlers::refresh))
-        .route("/api/v1/auth/sign-out", post(login::handlers::sign_out))
-        .route("/api/v1/people", get(profile::names))
-        .route(
-            "/api/v1/me",
-            get(profile::look).put(profile::change).delete(profile::erase),
-        )
-        .route("/api/v1/me/export", get(export::export))
-        .route("/api/v1/me/identities", post(identities::add))
-        .route("/api/v1/me/identities/ticket", post(identities::ask))
-        .route("/api/v1/me/identities/{id}", delete(identities::remove))
-        .route("/api/v1/me/handle", put(handles::take))
-        .route("/api/v1/handles/{id}", get(handles::find))
-        .route("/api/v1/push", get(push::handlers::key))
-        .route("/api/v1/me/push", put(push::handlers::hear))
-        .route("/api/v1/me/auctions", get(my_auctions::list))
         .route("/api/v1/me/history", get(search::handlers::history))
         .route("/api/v1/search", get(search::handlers::search))
         .route("/api/v1/me/auctions/{id}", put(my_auctions::watch))
         .route(
             "/api/v1/auctions/{id}/order",
-            get(orders::handlers::order).post(orders::handlers::step),
+            get(orders::handlers::order).post(orders::handlers::advance),
         )
-        .route("/api/v1/orders", get(history::handlers::sold))
+        .route("/api/v1/orders", get(history::handlers::sales))
         .route("/api/v1/admin/audit", get(history::handlers::audit))
         .route("/api/v1/admin/work", get(jobs::list))
         .route("/api/v1/admin/work/{id}/{good}/retry", post(jobs::retry))
-        .route("/api/v1/admin/people/{id}", get(profile::person).put(profile::judge))
+        .route(
+            "/api/v1/admin/people/{id}",
+            get(profile::get_any).put(profile::administer),
+        )
         .route(
             "/api/v1/auctions/{id}",
-            get(queries::one).put(commands::edit).delete(commands::forget),
+            get(queries::get).put(commands::edit).delete(commands::delete),
         )
         .route("/api/v1/auctions/{id}/schedule", post(commands::schedule))
         .route("/api/v1/auctions/{id}/start", post(commands::start))
@@ -144,16 +129,22 @@ fn of_auctions(state: &Arc<State>) -> Router<Arc<State>> {
         .route("/api/v1/auctions/{id}/extend", post(commands::extend))
         .route("/api/v1/auctions/{id}/cancel", post(commands::cancel))
         .route("/api/v1/auctions/{id}/bids", post(commands::bid))
-        .route("/api/v1/auctions/{id}/bidders", get(bidders::list).post(bidders::ask))
-        .route("/api/v1/auctions/{id}/bidders/{who}", put(bidders::say))
+        .route(
+            "/api/v1/auctions/{id}/bidders",
+            get(bidders::list).post(bidders::request_approval),
+        )
+        .route("/api/v1/auctions/{id}/bidders/{who}", put(bidders::set_status))
         .route("/api/v1/auctions/{id}/events", get(queries::events))
         .route("/api/v1/auctions/{id}/export", get(queries::export))
         .route("/api/v1/auctions/{id}/chat", get(queries::chat))
         .route("/api/v1/auctions/{id}/chat/history", get(history::handlers::chat))
-        .route("/api/v1/auctions/{id}/chat/deeds", get(history::handlers::kept))
+        .route(
+            "/api/v1/auctions/{id}/chat/deeds",
+            get(history::handlers::moderation_log),
+        )
         .route(
             "/api/v1/auctions/{id}/chat/orders",
-            get(moderation::rules).post(moderation::order),
+            get(moderation::settings).post(moderation::moderate),
         )
         .route("/api/v1/auctions/{id}/receipt", get(receipt::receipt))
         .route("/api/v1/auctions/{id}/recordings", get(recordings::handlers::list))
@@ -169,41 +160,65 @@ fn of_auctions(state: &Arc<State>) -> Router<Arc<State>> {
             "/api/v1/auctions/{id}/recordings/{stream}/{file}",
             get(recordings::handlers::file),
         )
-        .route("/api/v1/auctions/{id}/stream-key", post(stream_key::make))
+        .route("/api/v1/auctions/{id}/stream-key", post(stream_key::create))
         .route("/whip/{id}", post(whip_whep::publish))
         .route("/whep/{id}", post(whip_whep::watch))
         .route("/ws", get(ws))
-        .merge(of_goods())
-        .route_layer(middleware::from_fn_with_state(state.clone(), map_known))
+        .merge(account_routes())
+        .merge(item_media_routes())
+        .route_layer(middleware::from_fn_with_state(state.clone(), require_cluster_map))
+}
+
+/// Routes for login and the caller's own account.
+fn account_routes() -> Router<Arc<AppState>> {
+    Router::new()
+        .route("/auth/{provider}", get(login::handlers::begin))
+        .route("/auth/{provider}/callback", get(login::handlers::callback))
+        .route("/api/v1/auth/refresh", post(login::handlers::refresh))
+        .route("/api/v1/auth/sign-out", post(login::handlers::sign_out))
+        .route("/api/v1/people", get(profile::names))
+        .route(
+            "/api/v1/me",
+            get(profile::get).put(profile::change).delete(profile::erase),
+        )
+        .route("/api/v1/me/export", get(export::export))
+        .route("/api/v1/me/identities", post(identities::add))
+        .route("/api/v1/me/identities/ticket", post(identities::create_ticket))
+        .route("/api/v1/me/identities/{id}", delete(identities::remove))
+        .route("/api/v1/me/handle", put(handles::take))
+        .route("/api/v1/handles/{id}", get(handles::find))
+        .route("/api/v1/push", get(push::handlers::key))
+        .route("/api/v1/me/push", put(push::handlers::subscribe))
+        .route("/api/v1/me/auctions", get(my_auctions::list))
 }
 
 /// Routes for item images and videos.
-fn of_goods() -> Router<Arc<State>> {
+fn item_media_routes() -> Router<Arc<AppState>> {
     Router::new()
         .route(
             "/api/v1/auctions/{id}/goods",
             get(item_media::handlers::list)
                 .put(item_media::handlers::arrange)
                 .post(tus::create)
-                .options(tus::able),
+                .options(tus::capabilities),
         )
         .route(
             "/api/v1/auctions/{id}/goods/{good}",
-            delete(item_media::handlers::drop_one),
+            delete(item_media::handlers::delete),
         )
-        .route("/api/v1/uploads/{upload}/door", post(tus::door))
+        .route("/api/v1/uploads/{upload}/door", post(tus::presign))
         .route("/goods/{id}/cover", get(item_media::handlers::cover))
         .route("/goods/{id}/{good}/{file}", get(item_media::handlers::file))
         .route(
             "/goods/{id}/{good}/until/{seal}/{file}",
-            get(item_media::handlers::sealed_file),
+            get(item_media::handlers::signed_file),
         )
-        .route_layer(middleware::from_fn(tus::speak))
+        .route_layer(middleware::from_fn(tus::check_version))
 }
 
 /// Returns 503 until the node has the cluster map. Without it every auction would map to shard 1, which would return a
 /// final `not_found` for a bid that may have been accepted, or create an auction in the wrong shard.
-async fn map_known(FromState(state): FromState<Arc<State>>, request: Request, next: Next) -> Response {
+async fn require_cluster_map(State(state): State<Arc<AppState>>, request: Request, next: Next) -> Response {
     if state.routes.map().shards > 0 {
         return next.run(request).await;
     }
@@ -215,7 +230,7 @@ async fn map_known(FromState(state): FromState<Arc<State>>, request: Request, ne
 }
 
 async fn ws(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Peer(peer): Peer,
     headers: HeaderMap,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
@@ -223,22 +238,22 @@ async fn ws(
     let origin = headers.get(header::ORIGIN).map(HeaderValue::to_str);
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
     if let Some(origin) = origin
-        && !origin.is_ok_and(|origin| state.welcomes(origin, host))
+        && !origin.is_ok_and(|origin| state.is_origin_allowed(origin, host))
     {
-        let stranger = Problem::reason(auction::Reason::Auth).because("pages of this origin may open no socket here");
-        return stranger.into_response();
+        let problem = Problem::reason(auction::Reason::Auth).with_detail("this origin may not open a WebSocket");
+        return problem.into_response();
     }
     match upgrade {
         Ok(upgrade) => ws::upgrade(state, peer, upgrade),
         Err(why) => Problem::edge(EdgeCode::BadRequest)
-            .because(why.body_text())
+            .with_detail(why.body_text())
             .into_response(),
     }
 }
 
 /// Serves the web app, compressed. API responses are small and latency-sensitive, so they are not compressed.
 async fn fallback(method: Method, uri: Uri, request: Request) -> Response {
-    let ours = [
+    let api_prefixes = [
         "/api/",
         "/auth/",
         "/.well-known/",
@@ -247,7 +262,7 @@ async fn fallback(method: Method, uri: Uri, request: Request) -> Response {
         "/media/",
         "/goods/",
     ];
-    if ours.iter().any(|p| uri.path().starts_with(p)) {
+    if api_prefixes.iter().any(|p| uri.path().starts_with(p)) {
         return Problem::edge(EdgeCode::NoSuchPath).into_response();
     }
     if method != Method::GET && method != Method::HEAD {
@@ -257,18 +272,26 @@ async fn fallback(method: Method, uri: Uri, request: Request) -> Response {
 }
 
 /// Adds `RateLimit` headers for the limit that applied to the request.
-async fn rates(request: Request, next: Next) -> Response {
-    let told = RATE.scope(Cell::new(None), async {
+async fn rate_limit_headers(request: Request, next: Next) -> Response {
+    let scoped = REQUEST_QUOTA.scope(Cell::new(None), async {
         let response = next.run(request).await;
-        (response, RATE.with(Cell::get))
+        (response, REQUEST_QUOTA.with(Cell::get))
     });
-    let (mut response, rate) = told.await;
-    if let Some((kind, Left { tokens, burst, fills_s })) = rate {
-        let told = [
-            ("ratelimit-policy", format!("\"{kind}\";q={burst};w={fills_s}")),
+    let (mut response, rate) = scoped.await;
+    if let Some((
+        kind,
+        Quota {
+            tokens,
+            burst,
+            refill_s,
+        },
+    )) = rate
+    {
+        let fields = [
+            ("ratelimit-policy", format!("\"{kind}\";q={burst};w={refill_s}")),
             ("ratelimit", format!("\"{kind}\";r={tokens}")),
         ];
-        for (name, value) in told {
+        for (name, value) in fields {
             if let Ok(value) = HeaderValue::from_str(&value) {
                 response.headers_mut().insert(HeaderName::from_static(name), value);
             }
@@ -278,7 +301,7 @@ async fn rates(request: Request, next: Next) -> Response {
 }
 
 /// Limits the time until the response headers to `request_ms`. A streamed body may take longer.
-async fn within_time(FromState(state): FromState<Arc<State>>, request: Request, next: Next) -> Response {
+async fn request_timeout(State(state): State<Arc<AppState>>, request: Request, next: Next) -> Response {
     match tokio::time::timeout(Duration::from_millis(state.options.request_ms), next.run(request)).await {
         Ok(response) => response,
         Err(_) => Problem::edge(EdgeCode::Timeout).into_response(),
@@ -312,7 +335,7 @@ const SECURITY: [(&str, &str); 5] = [
     ("x-frame-options", "DENY"),
 ];
 
-async fn headers(FromState(state): FromState<Arc<State>>, request: Request, next: Next) -> Response {
+async fn common_headers(State(state): State<Arc<AppState>>, request: Request, next: Next) -> Response {
     let preflight =
         request.method() == Method::OPTIONS && request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
     let tus = tus::version(&request);
@@ -336,7 +359,7 @@ async fn headers(FromState(state): FromState<Arc<State>>, request: Request, next
         headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
     }
     let bucket = state.ports.goods.as_ref().and_then(::goods::Store::bucket);
-    if let Ok(policy) = HeaderValue::from_str(&policy(&sources(&state), bucket)) {
+    if let Ok(policy) = HeaderValue::from_str(&content_security_policy(&extra_origins(&state), bucket)) {
         headers.insert(header::CONTENT_SECURITY_POLICY, policy);
     }
     // API responses must not be cached. Static files set their own policy.
@@ -347,14 +370,14 @@ async fn headers(FromState(state): FromState<Arc<State>>, request: Request, next
 }
 
 /// Other origins that pages load from: the cluster's nodes and the CDN.
-fn sources(state: &State) -> Vec<String> {
+fn extra_origins(state: &AppState) -> Vec<String> {
     let cdn = Some(state.options.items_url.clone()).filter(|url| !url.is_empty());
     state.edges().into_iter().chain(cdn).collect()
 }
 
 /// Builds the Content-Security-Policy. It allows scripts and styles from this origin only, connections and media from
 /// the cluster's nodes, and uploads to the bucket.
-fn policy(edges: &[String], bucket: Option<&str>) -> String {
+fn content_security_policy(edges: &[String], bucket: Option<&str>) -> String {
     let (mut connect, mut media) = (String::from("'self'"), String::new());
     if let Some(bucket) = bucket {
         connect.push_str(&format!(" {bucket}"));
@@ -377,17 +400,17 @@ fn policy(edges: &[String], bucket: Option<&str>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::policy;
+    use super::content_security_policy;
 
     #[test]
-    fn pages_connect_to_this_cluster_only() {
+    fn csp_allows_only_this_cluster() {
         let edges = [
             "http://10.0.0.2:8080/",
             "https://b.example",
             "javascript:x",
             "http://x; script-src *",
         ];
-        let policy = policy(&edges.map(String::from), Some("https://s3.example"));
+        let policy = content_security_policy(&edges.map(String::from), Some("https://s3.example"));
         assert!(policy.contains(
             "connect-src 'self' https://s3.example http://10.0.0.2:8080 ws://10.0.0.2:8080 https://b.example wss://b.example; object-src"
         ));

@@ -3,14 +3,14 @@
 //! utoipa tags each operation with the module name written in `paths(...)`. Generated clients depend on the tags, so
 //! the imports below alias modules to their published tags.
 
-use super::{asyncapi::Heard, problem_catalog as problems};
+use super::{asyncapi::ClientFrame, problem_catalog as problems};
 use crate::{
     accounts::{export, guest as people, handles, identities, my_auctions as mine, profile as me},
     admin::{backup as copies, cluster, handlers as admin},
     auctions::{bidders, commands as auctions, queries as read},
     auth::login::handlers as signin,
     chat::moderation as house,
-    dto::Say,
+    dto::ServerFrame,
     history::handlers as notes,
     item_media::{handlers as goods, jobs as work, tus as uploads},
     orders::{handlers as orders, receipt},
@@ -31,26 +31,26 @@ use utoipa::{
     info(title = "Rushroom", description = "Live auctions whose countdown the bids themselves shorten. See docs/api/websocket.md for the WebSocket."),
     paths(
         people::guest,
-        signin::ways, signin::jwks, signin::begin, signin::callback, signin::refresh, signin::sign_out,
-        me::look, me::change, export::export, me::erase, me::names, me::person, me::judge, mine::list, mine::watch, search::search, search::history,
-        goods::list, goods::arrange, goods::drop_one, goods::cover, goods::file, goods::sealed_file,
-        uploads::create, uploads::look, uploads::more, uploads::end, uploads::as_meant, uploads::door,
-        push::key, push::hear, handles::take, handles::find,
-        identities::ask, identities::add, identities::remove,
-        orders::order, orders::step, notes::chat, notes::kept, notes::sold, notes::audit,
-        read::list, read::one, read::events, read::export, read::chat, house::order, house::rules,
-        auctions::create, auctions::edit, auctions::forget, auctions::schedule, auctions::start, auctions::resume, auctions::pause,
+        signin::providers, signin::jwks, signin::begin, signin::callback, signin::refresh, signin::sign_out,
+        me::get, me::change, export::export, me::erase, me::names, me::get_any, me::administer, mine::list, mine::watch, search::search, search::history,
+        goods::list, goods::arrange, goods::delete, goods::cover, goods::file, goods::signed_file,
+        uploads::create, uploads::offset, uploads::append, uploads::terminate, uploads::method_override, uploads::presign,
+        push::key, push::subscribe, handles::take, handles::find,
+        identities::create_ticket, identities::add, identities::remove,
+        orders::order, orders::advance, notes::chat, notes::moderation_log, notes::sales, notes::audit,
+        read::list, read::get, read::events, read::export, read::chat, house::moderate, house::settings,
+        auctions::create, auctions::edit, auctions::delete, auctions::schedule, auctions::start, auctions::resume, auctions::pause,
         auctions::extend, auctions::cancel, auctions::bid,
-        bidders::list, bidders::ask, bidders::say,
-        media::publish, media::watch, media::patch, media::choose, media::end,
-        stream_key::make,
+        bidders::list, bidders::request_approval, bidders::set_status,
+        media::publish, media::watch, media::patch, media::select_layer, media::end,
+        stream_key::create,
         recordings::list, recordings::playlist, recordings::sale, recordings::file, receipt::receipt,
         cluster::status, cluster::stop,
         admin::overview, admin::events, admin::explain, admin::change, admin::transfer, admin::versions,
-        copies::image, copies::restore, copies::recover,
+        copies::download, copies::restore, copies::recover,
         work::list, work::retry, problems::list,
     ),
-    components(schemas(Say, Heard)),
+    components(schemas(ServerFrame, ClientFrame)),
     modifiers(&Bearer)
 )]
 struct Api;
@@ -68,10 +68,10 @@ impl Modify for Bearer {
     }
 }
 
-const ID: &str = "^[A-Za-z0-9_-]{1,64}$";
+const ID_PATTERN: &str = "^[A-Za-z0-9_-]{1,64}$";
 
 /// String fields with a fixed set of values, in any schema. The integration tests validate real responses against them.
-const WORDS: [(&str, &[&str]); 7] = [
+const ENUM_FIELDS: [(&str, &[&str]); 7] = [
     ("phase", &["draft", "scheduled", "live", "paused", "closed"]),
     ("outcome", &["sold", "unsold", "cancelled"]),
     (
@@ -87,32 +87,32 @@ const WORDS: [(&str, &[&str]); 7] = [
 ];
 
 /// Adds `enum` constraints to a schema's fields.
-fn words(schema: &mut Value) {
-    for way in schema
+fn add_enums(schema: &mut Value) {
+    for variant in schema
         .get_mut("oneOf")
         .and_then(Value::as_array_mut)
         .into_iter()
         .flatten()
     {
-        words(way);
+        add_enums(variant);
     }
     let fields = schema.get_mut("properties").and_then(Value::as_object_mut);
     for (name, field) in fields.into_iter().flatten() {
-        let known = WORDS.iter().find(|(known, _)| known == name);
-        let (Some((_, words)), false) = (known, field.get("enum").is_some()) else {
+        let known = ENUM_FIELDS.iter().find(|(known, _)| known == name);
+        let (Some((_, values)), false) = (known, field.get("enum").is_some()) else {
             continue;
         };
-        let mut words: Vec<Value> = words.iter().map(|word| json!(word)).collect();
+        let mut values: Vec<Value> = values.iter().map(|value| json!(value)).collect();
         if field["type"].is_array() {
-            words.push(Value::Null);
+            values.push(Value::Null);
         }
-        field["enum"] = json!(words);
+        field["enum"] = json!(values);
     }
 }
 
 /// Adds what all operations share and utoipa cannot derive: error responses, idempotency keys, id patterns, and
 /// optional bodies where no field is required.
-fn polish(api: &mut Value) {
+fn postprocess(api: &mut Value) {
     let needed = |schema: &Value| schema.get("required").is_some() || schema.get("oneOf").is_some();
     let needs: Vec<String> = api["components"]["schemas"]
         .as_object()
@@ -126,22 +126,22 @@ fn polish(api: &mut Value) {
     for schema in ["Auction", "NewAuction"] {
         api["components"]["schemas"][schema]["properties"]["increments"]["items"] = pair.clone();
     }
-    for asked in ["BidInput", "ChatOrder", "JoiningNode", "MapChange"] {
-        unsigned(&mut api["components"]["schemas"][asked]);
+    for request in ["BidInput", "ChatOrder", "JoiningNode", "MapChange"] {
+        mark_unsigned(&mut api["components"]["schemas"][request]);
     }
-    let roles = crate::auth::ROLES.map(|(word, _)| word);
+    let roles = crate::auth::ROLES.map(|(value, _)| value);
     api["components"]["schemas"]["AccountJudgement"]["properties"]["roles"]["items"]["enum"] = json!(roles);
     // Variants reject unknown fields too, but utoipa derives that only for plain objects.
     let schemas = api["components"]["schemas"].as_object_mut();
     for (name, schema) in schemas.into_iter().flatten() {
-        words(schema);
+        add_enums(schema);
         if name == "ServerFrame" {
             continue; // A newer server may add fields.
         }
-        let ways = schema.get_mut("oneOf").and_then(Value::as_array_mut);
-        for way in ways.into_iter().flatten() {
-            if way.get("type").is_some_and(|kind| kind == "object") {
-                way["additionalProperties"] = json!(false);
+        let variants = schema.get_mut("oneOf").and_then(Value::as_array_mut);
+        for variant in variants.into_iter().flatten() {
+            if variant.get("type").is_some_and(|kind| kind == "object") {
+                variant["additionalProperties"] = json!(false);
             }
         }
     }
@@ -151,9 +151,9 @@ fn polish(api: &mut Value) {
         .flat_map(|paths| paths.iter_mut());
     for (path, item) in paths {
         for (method, operation) in item.as_object_mut().into_iter().flat_map(|item| item.iter_mut()) {
-            refusals(path, operation);
-            bytes(operation);
-            operation["operationId"] = json!(name(method, path));
+            add_error_responses(path, operation);
+            mark_binary(operation);
+            operation["operationId"] = json!(operation_id(method, path));
             let body = &operation["requestBody"]["content"]["application/json"]["schema"]["$ref"];
             if body
                 .as_str()
@@ -167,48 +167,48 @@ fn polish(api: &mut Value) {
 }
 
 /// Derives an operation id: `GET /api/v1/auctions/{id}/events` becomes `getAuctionEvents`.
-fn name(method: &str, path: &str) -> String {
+fn operation_id(method: &str, path: &str) -> String {
     let parts: Vec<&str> = path
         .trim_start_matches("/api/v1")
         .split('/')
         .filter(|part| !part.is_empty())
         .collect();
     let named = parts.iter().enumerate().filter(|(_, part)| !part.starts_with('{'));
-    let words = named.flat_map(|(at, part)| {
-        let one_of_them = parts.get(at + 1).is_some_and(|next| next.starts_with('{'));
-        let part = if one_of_them {
+    let values = named.flat_map(|(at, part)| {
+        let is_item = parts.get(at + 1).is_some_and(|next| next.starts_with('{'));
+        let part = if is_item {
             part.strip_suffix('s').unwrap_or(part)
         } else {
             part
         };
         part.split(|c: char| !c.is_alphanumeric())
-            .filter(|word| !word.is_empty())
+            .filter(|value| !value.is_empty())
     });
-    words.fold(method.to_owned(), |name, word| {
-        let (first, rest) = word.split_at(1);
+    values.fold(method.to_owned(), |name, value| {
+        let (first, rest) = value.split_at(1);
         name + &first.to_uppercase() + rest
     })
 }
 
 /// Gives all integers in a schema their unsigned maximum. utoipa describes them as signed.
-fn unsigned(schema: &mut Value) {
+fn mark_unsigned(schema: &mut Value) {
     match schema {
-        Value::Array(ways) => ways.iter_mut().for_each(unsigned),
+        Value::Array(variants) => variants.iter_mut().for_each(mark_unsigned),
         Value::Object(fields) => {
-            let most = match fields.get("format").and_then(Value::as_str) {
+            let max = match fields.get("format").and_then(Value::as_str) {
                 Some("int64") => u64::MAX,
                 Some("int32") => u64::from(u32::MAX),
-                _ => return fields.values_mut().for_each(unsigned),
+                _ => return fields.values_mut().for_each(mark_unsigned),
             };
             fields.remove("format");
-            fields.entry("maximum").or_insert(json!(most));
+            fields.entry("maximum").or_insert(json!(max));
         }
         _ => {}
     }
 }
 
 /// Marks binary bodies, which utoipa describes as arrays of numbers.
-fn bytes(operation: &mut Value) {
+fn mark_binary(operation: &mut Value) {
     for body in ["/requestBody/content", "/responses/200/content"] {
         let kinds = operation.pointer_mut(body).and_then(Value::as_object_mut);
         for (_, content) in kinds
@@ -221,9 +221,9 @@ fn bytes(operation: &mut Value) {
     }
 }
 
-fn refusals(path: &str, operation: &mut Value) {
+fn add_error_responses(path: &str, operation: &mut Value) {
     let problem = json!({"$ref": "#/components/schemas/Problem"});
-    let told = json!({"application/problem+json": {"schema": problem}});
+    let content = json!({"application/problem+json": {"schema": problem}});
     let Some(responses) = operation["responses"].as_object_mut() else {
         return;
     };
@@ -233,12 +233,12 @@ fn refusals(path: &str, operation: &mut Value) {
             response["description"] = json!(known.canonical_reason());
         }
         if response["content"]["application/json"]["schema"] == problem {
-            response["content"] = told.clone();
+            response["content"] = content.clone();
         }
     }
     // The auth endpoints take a refresh token and need no bearer token.
     let signed = responses.contains_key("401") && !path.starts_with("/api/v1/auth/");
-    let other = json!({"description": "Any other refusal; `code` says which.", "content": told});
+    let other = json!({"description": "Any other error, identified by `code`.", "content": content});
     responses.insert("default".into(), other);
     if signed {
         operation["security"] = json!([{"bearer": []}]);
@@ -250,24 +250,24 @@ fn parameters(path: &str, method: &str, operation: &mut Value) {
     for parameter in &mut all {
         let named = ["id", "who"].iter().any(|name| parameter["name"] == *name);
         if parameter["name"] == "Idempotency-Key" || named && parameter["schema"]["type"] == "string" {
-            parameter["schema"]["pattern"] = json!(ID);
+            parameter["schema"]["pattern"] = json!(ID_PATTERN);
         }
         // A URL parameter can be absent but never `null`.
         if let Some(types) = parameter["schema"]["type"].as_array() {
             let types: Vec<Value> = types.iter().filter(|kind| **kind != "null").cloned().collect();
             parameter["schema"]["type"] = types.first().cloned().unwrap_or_default();
         }
-        unsigned(&mut parameter["schema"]);
+        mark_unsigned(&mut parameter["schema"]);
     }
     let keyless = ["/order", "/stream-key", "/goods", "/{good}"]
         .iter()
         .any(|end| path.ends_with(end));
     let changes = method != "get" && path.starts_with("/api/v1/auctions") && !keyless;
     if changes && all.iter().all(|parameter| parameter["name"] != "Idempotency-Key") {
-        let what = "The same call under the same key is done once.";
+        let what = "Requests with the same key are applied at most once.";
         all.push(
             json!({"name": "Idempotency-Key", "in": "header", "required": false, "description": what,
-            "schema": {"type": "string", "pattern": ID}}),
+            "schema": {"type": "string", "pattern": ID_PATTERN}}),
         );
     }
     if !all.is_empty() {
@@ -276,22 +276,25 @@ fn parameters(path: &str, method: &str, operation: &mut Value) {
 }
 
 /// The OpenAPI document. Its schemas include the WebSocket frames.
-pub(super) fn described() -> Value {
+pub(super) fn document() -> Value {
     let mut api = serde_json::to_value(Api::openapi()).unwrap_or_default();
-    polish(&mut api);
+    postprocess(&mut api);
     api
 }
 
 /// The OpenAPI document as JSON (`rushroom openapi`).
 #[must_use]
 pub fn openapi() -> String {
-    serde_json::to_string_pretty(&described()).unwrap_or_default()
+    serde_json::to_string_pretty(&document()).unwrap_or_default()
 }
 
 pub(super) async fn serve() -> impl axum::response::IntoResponse {
     // Built once, because the endpoint is public and the document is constant.
-    static SAID: std::sync::LazyLock<String> = std::sync::LazyLock::new(openapi);
-    ([(axum::http::header::CONTENT_TYPE, "application/json")], SAID.as_str())
+    static DOCUMENT: std::sync::LazyLock<String> = std::sync::LazyLock::new(openapi);
+    (
+        [(axum::http::header::CONTENT_TYPE, "application/json")],
+        DOCUMENT.as_str(),
+    )
 }
 
 #[cfg(test)]
@@ -303,42 +306,41 @@ mod tests {
     /// Makes API changes visible in diffs. `OPENAPI=write cargo test -p router openapi` regenerates the files.
     #[test]
     fn the_descriptions_are_committed() {
-        for (name, said) in [("openapi", openapi()), ("asyncapi", crate::asyncapi())] {
+        for (name, json) in [("openapi", openapi()), ("asyncapi", crate::asyncapi())] {
             let path = format!("{}/../docs/{name}.json", env!("CARGO_MANIFEST_DIR"));
             if std::env::var("OPENAPI").is_ok_and(|what| what == "write") {
-                std::fs::write(&path, said.clone() + "\n").unwrap();
+                std::fs::write(&path, json.clone() + "\n").unwrap();
             }
             let committed = std::fs::read_to_string(&path).unwrap();
-            assert!(
-                committed.trim_end() == said,
-                "docs/{name}.json isn't what the code says"
-            );
+            assert!(committed.trim_end() == json, "docs/{name}.json is out of date");
         }
     }
 
     /// serde ignores unknown fields for a unit variant (`Barred`), but not for an empty struct variant (`Barred {}`).
     #[test]
-    fn what_is_more_than_described_is_refused() {
-        fn is_taken<T: serde::de::DeserializeOwned>(text: &str) -> bool {
+    fn unknown_fields_are_rejected() {
+        fn is_accepted<T: serde::de::DeserializeOwned>(text: &str) -> bool {
             serde_json::from_str::<T>(text).is_ok()
         }
-        type Taken = fn(&str) -> bool;
-        let table: [(&str, Taken); 4] = [
-            (r#""standing": "barred""#, is_taken::<bidders::Said>),
-            (r#""step": "settle""#, is_taken::<orders::Wanted>),
-            (r#""kind": "slow", "s": 5"#, is_taken::<house::Wanted>),
-            (r#""change": {"kind": "go"}"#, is_taken::<admin::Ask>),
+        type Check = fn(&str) -> bool;
+        let table: [(&str, Check); 4] = [
+            (r#""standing": "barred""#, is_accepted::<bidders::StatusRequest>),
+            (r#""step": "settle""#, is_accepted::<orders::OrderActionRequest>),
+            (r#""kind": "slow", "s": 5"#, is_accepted::<house::ModerationRequest>),
+            (r#""change": {"kind": "go"}"#, is_accepted::<admin::ChangeRequest>),
         ];
-        for (said, is_taken) in table {
-            assert!(is_taken(&format!("{{{said}}}")), "{said}");
-            assert!(!is_taken(&format!("{{{said}, \"more\": 1}}")), "{said}");
+        for (json, is_accepted) in table {
+            assert!(is_accepted(&format!("{{{json}}}")), "{json}");
+            assert!(!is_accepted(&format!("{{{json}, \"more\": 1}}")), "{json}");
         }
-        assert!(!is_taken::<admin::Ask>(r#"{"change": {"kind": "go", "more": 1}}"#));
+        assert!(!is_accepted::<admin::ChangeRequest>(
+            r#"{"change": {"kind": "go", "more": 1}}"#
+        ));
     }
 
     #[test]
-    fn each_operation_has_a_name_of_its_own() {
-        let api = described();
+    fn operation_ids_are_unique() {
+        let api = document();
         let operations = api["paths"]
             .as_object()
             .unwrap()
@@ -355,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn places_of_parameters() {
+    fn path_parameters_appear_in_their_paths() {
         let api: Value = serde_json::from_str(&openapi()).unwrap();
         let of_all = |item: &Value| item.as_object().unwrap().values().cloned().collect::<Vec<_>>();
         for (path, item) in api["paths"].as_object().unwrap() {
@@ -371,7 +373,7 @@ mod tests {
     }
 
     /// A number, string or increment table that is exactly at `edge` for this kind of bound.
-    fn reaching(bound: &str, edge: i64) -> Value {
+    fn value_at_bound(bound: &str, edge: i64) -> Value {
         match bound {
             "minLength" | "maxLength" => "x".repeat(usize::try_from(edge).unwrap()).into(),
             "minItems" | "maxItems" => (0..edge).map(|from| json!([from, 1])).collect(),
@@ -381,11 +383,11 @@ mod tests {
 
     /// Bounds are enforced in `auction::terms` and repeated in the schema annotations.
     #[test]
-    fn the_bounds_that_are_shown_are_those_that_hold() {
+    fn documented_bounds_match_validation() {
         let api: Value = serde_json::from_str(&openapi()).unwrap();
         let schemas = &api["components"]["schemas"];
-        let mut looked_at = 0;
-        for (schema, place) in [
+        let mut checked = 0;
+        for (schema, pointer) in [
             ("NewAuction", ""),
             ("RushBody", "/rush"),
             ("SoftCloseBody", "/soft_close"),
@@ -402,14 +404,14 @@ mod tests {
                     let Some(edge) = rule[bound].as_i64().filter(|edge| edge + beyond >= 0) else {
                         continue;
                     };
-                    let at = format!("{place}/{field}");
-                    assert_eq!(bounds(&at, reaching(bound, edge)), Ok(()), "{at}: {bound} {edge}");
-                    let more = reaching(bound, edge + beyond);
+                    let at = format!("{pointer}/{field}");
+                    assert_eq!(bounds(&at, value_at_bound(bound, edge)), Ok(()), "{at}: {bound} {edge}");
+                    let more = value_at_bound(bound, edge + beyond);
                     assert!(bounds(&at, more).is_err(), "{at} beyond {bound} {edge}");
-                    looked_at += 1;
+                    checked += 1;
                 }
             }
         }
-        assert!(looked_at >= 21, "{looked_at}");
+        assert!(checked >= 21, "{checked}");
     }
 }

@@ -1,25 +1,25 @@
 //! Bidder approval: bidders request it, and the seller, moderators and operators approve or ban them.
 
-use super::{commands::act, queries::listed};
+use super::{commands::submit_action, queries::active_auctions};
 use crate::{
     auth::User,
     dto::Amount,
-    edge::State,
+    edge::AppState,
     http::{
-        AuctionPath, Json, Key, Signed,
+        AuctionPath, AuthUser, IdempotencyKey, Json,
         problem::{EdgeCode, Problem},
     },
     ports::Freshness,
 };
 use auction::{Action, AuctionId, Id, Phase, Reason, Rights, Standing, money::MONEY_MAX};
-use axum::extract::{Path, State as FromState};
+use axum::extract::{Path, State};
 use futures_util::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
 
 /// Auctions updated concurrently when a user is banned site-wide.
-const TOLD: usize = 32;
+const MAX_CONCURRENT_UPDATES: usize = 32;
 
 /// A bidder's approval status.
 #[derive(Serialize, ToSchema)]
@@ -54,12 +54,16 @@ fn row(who: &Id, standing: Standing) -> BidderRow {
     }
 }
 
-async fn shown(state: &Arc<State>, auction: &AuctionId, user: &User) -> Result<axum::Json<BiddersBody>, Problem> {
+async fn visible_bidders(
+    state: &Arc<AppState>,
+    auction: &AuctionId,
+    user: &User,
+) -> Result<axum::Json<BiddersBody>, Problem> {
     let view = state.routes.read(auction, Freshness::Linear).await?;
     let staff = user.rights.has(Rights::OPERATOR) || user.rights.has(Rights::MODERATOR);
     let all = staff || user.id == view.definition.seller;
-    let seen = view.bidders.iter().filter(|(who, _)| all || *who == user.id);
-    let items = seen.map(|(who, standing)| row(who, *standing)).collect();
+    let visible = view.bidders.iter().filter(|(who, _)| all || *who == user.id);
+    let items = visible.map(|(who, standing)| row(who, *standing)).collect();
     Ok(axum::Json(BiddersBody { items }))
 }
 
@@ -68,38 +72,38 @@ async fn shown(state: &Arc<State>, auction: &AuctionId, user: &User) -> Result<a
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/bidders", params(("id" = String, Path)),
     responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn list(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
+    AuthUser(user): AuthUser,
 ) -> Result<axum::Json<BiddersBody>, Problem> {
-    shown(&state, &auction, &user).await
+    visible_bidders(&state, &auction, &user).await
 }
 
 /// Request approval to bid.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/bidders", params(("id" = String, Path)),
     responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem)))]
-pub(crate) async fn ask(
-    FromState(state): FromState<Arc<State>>,
+pub(crate) async fn request_approval(
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
-    key: Key,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
 ) -> Result<axum::Json<BiddersBody>, Problem> {
     // A redundant request would change nothing, but would be stored for the lifetime of the auction.
-    let before = shown(&state, &auction, &user).await?;
+    let before = visible_bidders(&state, &auction, &user).await?;
     let own = before.items.iter().find(|row| row.who == user.id.as_str());
     if own.is_some_and(|row| row.standing != "barred") {
         return Ok(before);
     }
-    act(&state, &user, auction.clone(), key, Action::AskIn).await?;
-    shown(&state, &auction, &user).await
+    submit_action(&state, &user, auction.clone(), key, Action::AskIn).await?;
+    visible_bidders(&state, &auction, &user).await
 }
 
 /// A bidder's new status.
 #[derive(Deserialize, ToSchema)]
 #[serde(tag = "standing", rename_all = "snake_case", deny_unknown_fields)]
 #[schema(as = BidderStanding)]
-pub(crate) enum Said {
+pub(crate) enum StatusRequest {
     /// The bidder may bid.
     Admitted {
         /// The bid limit. Absent if unlimited.
@@ -113,41 +117,46 @@ pub(crate) enum Said {
 }
 
 /// Approve or ban a bidder. Earlier bids stay valid.
-#[utoipa::path(put, path = "/api/v1/auctions/{id}/bidders/{who}", request_body = Said,
+#[utoipa::path(put, path = "/api/v1/auctions/{id}/bidders/{who}", request_body = StatusRequest,
     params(("id" = String, Path), ("who" = String, Path)),
     responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
-pub(crate) async fn say(
-    FromState(state): FromState<Arc<State>>,
+pub(crate) async fn set_status(
+    State(state): State<Arc<AppState>>,
     Path((auction, who)): Path<(String, String)>,
-    Signed(user): Signed,
-    key: Key,
-    Json(said): Json<Said>,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
+    Json(request): Json<StatusRequest>,
 ) -> Result<axum::Json<BiddersBody>, Problem> {
     let auction = Id::parse(&auction).ok_or_else(|| Problem::reason(Reason::NotFound))?;
-    let who = Id::parse(&who).ok_or_else(|| Problem::reason(Reason::Invalid).because("who: an id"))?;
-    let standing = match said {
-        Said::Admitted { up_to } => Some(Standing::Admitted {
+    let who = Id::parse(&who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))?;
+    let standing = match request {
+        StatusRequest::Admitted { up_to } => Some(Standing::Admitted {
             up_to: match up_to {
                 None => MONEY_MAX,
-                Some(Amount::Is(up_to)) => up_to,
+                Some(Amount::Valid(up_to)) => up_to,
                 Some(Amount::TooBig) => return Err(Problem::reason(Reason::TooBig)),
             },
         }),
-        Said::Barred {} => Some(Standing::Barred { staff: false }),
-        Said::None {} => None,
+        StatusRequest::Barred {} => Some(Standing::Barred { staff: false }),
+        StatusRequest::None {} => None,
     };
-    act(&state, &user, auction.clone(), key, Action::Stand { who, standing }).await?;
-    shown(&state, &auction, &user).await
+    submit_action(&state, &user, auction.clone(), key, Action::Stand { who, standing }).await?;
+    visible_bidders(&state, &auction, &user).await
 }
 
 /// Bans or unbans a user in every active auction, because the user's tokens may stay valid for a while.
-pub(crate) async fn everywhere(state: &Arc<State>, user: &User, who: &Id, barred: bool) -> Result<(), Problem> {
+pub(crate) async fn set_banned_everywhere(
+    state: &Arc<AppState>,
+    user: &User,
+    who: &Id,
+    barred: bool,
+) -> Result<(), Problem> {
     // Bypass the cache, which may lack an auction that just started.
-    *state.listed.lock().await = None;
-    let listed = listed(state).await?;
-    let mut tellings = Vec::new();
-    for view in listed.views.iter() {
+    *state.active_list.lock().await = None;
+    let active = active_auctions(state).await?;
+    let mut updates = Vec::new();
+    for view in active.views.iter() {
         if view.phase == Phase::Draft || view.definition.seller == *who {
             continue;
         }
@@ -162,18 +171,22 @@ pub(crate) async fn everywhere(state: &Arc<State>, user: &User, who: &Id, barred
             },
         };
         let state = state.clone();
-        tellings.push(async move { state.submit(command).await });
+        updates.push(async move { state.submit(command).await });
     }
-    let told: Vec<Result<auction::Verdict, Problem>> = stream::iter(tellings).buffer_unordered(TOLD).collect().await;
+    let results: Vec<Result<auction::Verdict, Problem>> = stream::iter(updates)
+        .buffer_unordered(MAX_CONCURRENT_UPDATES)
+        .collect()
+        .await;
     // A rejection is fine: the auction has closed, or runs under a rules version without bans.
-    let untold = told.iter().filter(|verdict| verdict.is_err()).count() + listed.missing.len();
-    if untold == 0 {
+    let failed = results.iter().filter(|verdict| verdict.is_err()).count() + active.missing.len();
+    if failed == 0 {
         return Ok(());
     }
-    tracing::warn!(%who, untold, "auctions that were not told of somebody who is shut out");
-    let again = Problem::edge(EdgeCode::Unavailable).because("not every auction could be told: ask again");
+    tracing::warn!(%who, failed, "failed to apply a ban in some auctions");
+    let problem =
+        Problem::edge(EdgeCode::Unavailable).with_detail("some auctions could not be updated: retry the request");
     Err(Problem {
         retry_after_s: Some(1),
-        ..again
+        ..problem
     })
 }

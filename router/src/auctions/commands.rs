@@ -4,9 +4,9 @@ use crate::{
     accounts::guest::base32,
     auth::User,
     dto::{Amount, AuctionBody, RushBody, SoftCloseBody, VerdictBody},
-    edge::State,
+    edge::AppState,
     http::{
-        AuctionPath, Json, Key, Signed,
+        AuctionPath, AuthUser, IdempotencyKey, Json,
         problem::{EdgeCode, Problem},
     },
     ports::Freshness,
@@ -18,7 +18,7 @@ use auction::{
     terms::{Rush, SoftClose},
 };
 use axum::{
-    extract::State as FromState,
+    extract::State,
     http::{HeaderMap, StatusCode, header},
     response::{IntoResponse, Response},
 };
@@ -84,13 +84,13 @@ pub(crate) struct AuctionEdit {
 
 fn money(amount: Amount) -> Result<Money, Problem> {
     match amount {
-        Amount::Is(amount) => Ok(amount),
+        Amount::Valid(amount) => Ok(amount),
         Amount::TooBig => Err(Problem::reason(Reason::TooBig)),
     }
 }
 
 /// The random salt keeps the reserve's published commitment from revealing the amount.
-fn sealed(amount: Amount) -> Result<Reserve, Problem> {
+fn salted_reserve(amount: Amount) -> Result<Reserve, Problem> {
     let (amount, salt) = (money(amount)?, rand::random());
     Ok(Reserve { amount, salt })
 }
@@ -98,7 +98,7 @@ fn sealed(amount: Amount) -> Result<Reserve, Problem> {
 impl AuctionInput {
     /// Converts the input. Rejects only unrepresentable values, because the `auction` crate validates the bounds.
     fn definition(self, seller: &User) -> Result<Definition, Problem> {
-        let wrong = |what: &str| Problem::reason(Reason::Invalid).because(what);
+        let invalid = |what: &str| Problem::reason(Reason::Invalid).with_detail(what);
         let start_price = money(self.start_price)?;
         let increments = match self.increments {
             Some(rows) => rows
@@ -112,10 +112,11 @@ impl AuctionInput {
             title: self.title,
             description: self.description,
             terms: Terms {
-                currency: Currency::parse(&self.currency).ok_or_else(|| wrong("currency: three letters, ISO 4217"))?,
+                currency: Currency::parse(&self.currency)
+                    .ok_or_else(|| invalid("currency: three letters, ISO 4217"))?,
                 start_price,
                 increments,
-                reserve: self.reserve.map(sealed).transpose()?,
+                reserve: self.reserve.map(salted_reserve).transpose()?,
                 duration_ms: self.duration_ms,
                 time: TimeRule {
                     rush: self.rush.map(|r| Rush {
@@ -135,7 +136,7 @@ impl AuctionInput {
                 approval: self.approval,
             },
             again_of: match self.again_of {
-                Some(text) => Some(Id::parse(&text).ok_or_else(|| wrong("again_of: an id"))?),
+                Some(text) => Some(Id::parse(&text).ok_or_else(|| invalid("again_of: must be an auction id"))?),
                 None => None,
             },
         })
@@ -154,23 +155,23 @@ fn step_for(price: Money) -> Money {
 }
 
 /// Converts the input and rejects relisting another seller's auction. An unreadable earlier auction passes the check.
-async fn defined(state: &State, input: AuctionInput, user: &User) -> Result<Box<Definition>, Problem> {
+async fn to_definition(state: &AppState, input: AuctionInput, user: &User) -> Result<Box<Definition>, Problem> {
     let definition = input.definition(user)?;
     if let Some(earlier) = &definition.again_of
         && let Ok(view) = state.routes.read(earlier, Freshness::AtLeast(0)).await
         && view.definition.seller != user.id
     {
-        return Err(Problem::reason(Reason::Invalid).because("again_of: one of your own"));
+        return Err(Problem::reason(Reason::Invalid).with_detail("again_of: must be one of your own auctions"));
     }
     Ok(Box::new(definition))
 }
 
 /// Submits an action and turns a rejection into a problem.
-pub(crate) async fn act(
-    state: &Arc<State>,
+pub(crate) async fn submit_action(
+    state: &Arc<AppState>,
     user: &User,
     auction: AuctionId,
-    key: Key,
+    key: IdempotencyKey,
     action: Action,
 ) -> Result<Verdict, Problem> {
     state.limit_command(user)?;
@@ -196,7 +197,7 @@ pub(crate) async fn act(
 
 /// Reads the auction after an accepted command. A failure is reported as a timeout and not as a rejection, so that the
 /// client retries with the same key.
-async fn shown(state: &Arc<State>, auction: &AuctionId, verdict: &Verdict) -> Result<AuctionBody, Problem> {
+async fn read_after(state: &Arc<AppState>, auction: &AuctionId, verdict: &Verdict) -> Result<AuctionBody, Problem> {
     // Before the auction is live it has no sequence number to wait for, so only the leader is known to be current.
     let fresh = if verdict.seq > 0 {
         Freshness::AtLeast(verdict.seq)
@@ -213,25 +214,25 @@ async fn shown(state: &Arc<State>, auction: &AuctionId, verdict: &Verdict) -> Re
     ))
 }
 
-async fn act_and_show(
-    state: Arc<State>,
+async fn submit_and_read(
+    state: Arc<AppState>,
     user: User,
     auction: AuctionId,
-    key: Key,
+    key: IdempotencyKey,
     action: Action,
 ) -> Result<axum::Json<AuctionBody>, Problem> {
-    let what = user.rights.has(Rights::OPERATOR).then(|| deed(&action)).flatten();
-    let verdict = act(&state, &user, auction.clone(), key, action).await?;
-    let shown = shown(&state, &auction, &verdict).await;
-    let is_own = shown.as_ref().is_ok_and(|shown| shown.seller == user.id.as_str());
+    let what = user.rights.has(Rights::OPERATOR).then(|| audit_text(&action)).flatten();
+    let verdict = submit_action(&state, &user, auction.clone(), key, action).await?;
+    let body = read_after(&state, &auction, &verdict).await;
+    let is_own = body.as_ref().is_ok_and(|body| body.seller == user.id.as_str());
     if let Some((what, why)) = what.filter(|_| !is_own) {
-        state.deed(&user, &format!("{what} {auction}"), why.as_deref());
+        state.audit(&user, &format!("{what} {auction}"), why.as_deref());
     }
-    shown.map(axum::Json)
+    body.map(axum::Json)
 }
 
 /// The audit text and reason for actions that operators may take on other sellers' auctions.
-fn deed(action: &Action) -> Option<(&'static str, Option<String>)> {
+fn audit_text(action: &Action) -> Option<(&'static str, Option<String>)> {
     Some(match action {
         Action::Pause { .. } => ("stop", None),
         Action::Resume => ("resume", None),
@@ -242,10 +243,10 @@ fn deed(action: &Action) -> Option<(&'static str, Option<String>)> {
 }
 
 /// A user who lost the seller role cannot start auctions, but can still pause and cancel running ones.
-fn sells(user: &User) -> Result<(), Problem> {
-    let may = user.rights.has(Rights::SELLER) || user.rights.has(Rights::OPERATOR);
-    let refused = || Problem::reason(Reason::Auth).because("only sellers start auctions");
-    may.then_some(()).ok_or_else(refused)
+fn require_seller(user: &User) -> Result<(), Problem> {
+    let allowed = user.rights.has(Rights::SELLER) || user.rights.has(Rights::OPERATOR);
+    let refused = || Problem::reason(Reason::Auth).with_detail("only sellers start auctions");
+    allowed.then_some(()).ok_or_else(refused)
 }
 
 /// Create a draft auction.
@@ -253,30 +254,31 @@ fn sells(user: &User) -> Result<(), Problem> {
     responses((status = 201, body = AuctionBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn create(
-    FromState(state): FromState<Arc<State>>,
-    Signed(user): Signed,
-    key: Key,
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
     Json(input): Json<AuctionInput>,
 ) -> Result<Response, Problem> {
     if !user.rights.has(Rights::SELLER) {
-        return Err(Problem::reason(Reason::Auth).because("only sellers create auctions"));
+        return Err(Problem::reason(Reason::Auth).with_detail("only sellers create auctions"));
     }
     let auction = match &input.id {
         Some(text) => Id::parse(text),
         None => Id::parse(&new_id(&user, &key)),
     };
-    let auction = auction.ok_or_else(|| Problem::reason(Reason::Invalid).because("id: 1 to 64 of A-Z a-z 0-9 _ -"))?;
-    let definition = defined(&state, input, &user).await?;
-    let verdict = act(&state, &user, auction.clone(), key, Action::Create(definition)).await?;
-    state.tie(&user.id, &auction, Ties::SELLS);
-    let body = shown(&state, &auction, &verdict).await?;
+    let auction =
+        auction.ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("id: 1 to 64 of A-Z a-z 0-9 _ -"))?;
+    let definition = to_definition(&state, input, &user).await?;
+    let verdict = submit_action(&state, &user, auction.clone(), key, Action::Create(definition)).await?;
+    state.index_auction(&user.id, &auction, Ties::SELLS);
+    let body = read_after(&state, &auction, &verdict).await?;
     let location = format!("/api/v1/auctions/{auction}");
     Ok((StatusCode::CREATED, [(header::LOCATION, location)], axum::Json(body)).into_response())
 }
 
 /// Generates a ten-character auction id. It is derived from the idempotency key, if any, so that a retry gets the same
 /// id.
-fn new_id(user: &User, Key(key): &Key) -> String {
+fn new_id(user: &User, IdempotencyKey(key): &IdempotencyKey) -> String {
     let bits = match key {
         None => rand::random(),
         Some(key) => {
@@ -298,34 +300,34 @@ fn new_id(user: &User, Key(key): &Key) -> String {
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem),
         (status = 412, body = Problem), (status = 428, body = Problem)))]
 pub(crate) async fn edit(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
-    key: Key,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
     headers: HeaderMap,
     Json(edit): Json<AuctionEdit>,
 ) -> Result<axum::Json<AuctionBody>, Problem> {
-    let unnamed = || Problem {
+    let version_required = || Problem {
         status: StatusCode::PRECONDITION_REQUIRED.as_u16(),
-        ..Problem::edge(EdgeCode::BadRequest).because("say which version you saw: If-Match, or version")
+        ..Problem::edge(EdgeCode::BadRequest).with_detail("If-Match or version is required")
     };
-    let tag = seen(&headers);
+    let tag = if_match_version(&headers);
     let action = Action::Edit {
-        version: tag.or(edit.version).ok_or_else(unnamed)?,
-        definition: defined(&state, edit.auction, &user).await?,
+        version: tag.or(edit.version).ok_or_else(version_required)?,
+        definition: to_definition(&state, edit.auction, &user).await?,
     };
-    let edited = act_and_show(state, user, auction, key, action).await;
-    edited.map_err(|problem| unmatched(tag, problem))
+    let edited = submit_and_read(state, user, auction, key, action).await;
+    edited.map_err(|problem| as_precondition_failure(tag, problem))
 }
 
 /// The definition version in `If-Match`.
-fn seen(headers: &HeaderMap) -> Option<u32> {
+fn if_match_version(headers: &HeaderMap) -> Option<u32> {
     let tag = headers.get(header::IF_MATCH)?.to_str().ok()?;
     tag.trim_matches('"').split('.').next()?.parse().ok()
 }
 
 /// Reports a version conflict as 412 if the version came from `If-Match`.
-fn unmatched(tag: Option<u32>, problem: Problem) -> Problem {
+fn as_precondition_failure(tag: Option<u32>, problem: Problem) -> Problem {
     if tag.is_none() || problem.code != Reason::Stale.code() {
         return problem;
     }
@@ -337,27 +339,30 @@ fn unmatched(tag: Option<u32>, problem: Problem) -> Problem {
 #[utoipa::path(delete, path = "/api/v1/auctions/{id}", params(("id" = String, Path), ("If-Match" = Option<String>, Header)),
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 409, body = Problem), (status = 412, body = Problem)))]
-pub(crate) async fn forget(
-    FromState(state): FromState<Arc<State>>,
+pub(crate) async fn delete(
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
-    key: Key,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
     headers: HeaderMap,
 ) -> Result<StatusCode, Problem> {
     // A malformed ETag must match nothing, and version 0 never exists.
-    let named = headers.get(header::IF_MATCH).is_some_and(|tag| tag.as_bytes() != b"*");
-    let version = seen(&headers).or(named.then_some(0));
-    let deleted = act(&state, &user, auction.clone(), key, Action::Delete { version }).await;
-    deleted.map_err(|problem| unmatched(version, problem))?;
+    let has_condition = headers.get(header::IF_MATCH).is_some_and(|tag| tag.as_bytes() != b"*");
+    let version = if_match_version(&headers).or(has_condition.then_some(0));
+    let deleted = submit_action(&state, &user, auction.clone(), key, Action::Delete { version }).await;
+    deleted.map_err(|problem| as_precondition_failure(version, problem))?;
     // The seller is likely to reload the list next.
-    *state.listed.lock().await = None;
+    *state.active_list.lock().await = None;
     // The tombstone keeps the seller's id, so this also works for a retry.
-    let left = state.routes.find(&auction, Freshness::AtLeast(0)).await;
-    let seller = left.map_err(|_| Problem::edge(EdgeCode::Timeout))?.definition.seller;
+    let tombstone = state.routes.find(&auction, Freshness::AtLeast(0)).await;
+    let seller = tombstone
+        .map_err(|_| Problem::edge(EdgeCode::Timeout))?
+        .definition
+        .seller;
     if seller != user.id {
-        state.deed(&user, &format!("delete {auction}"), None);
+        state.audit(&user, &format!("delete {auction}"), None);
     }
-    state.untie(seller, auction);
+    state.unindex_auction(seller, auction);
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -376,17 +381,17 @@ pub(crate) struct ScheduleInput {
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/schedule", params(("id" = String, Path)), request_body = ScheduleInput,
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
 pub(crate) async fn schedule(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
-    key: Key,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
     Json(input): Json<ScheduleInput>,
 ) -> Result<axum::Json<AuctionBody>, Problem> {
-    sells(&user)?;
+    require_seller(&user)?;
     if input.start_at_ms > START_MAX_MS {
-        return Err(Problem::reason(Reason::Invalid).because("start_at_ms: unix ms, before the year 10000"));
+        return Err(Problem::reason(Reason::Invalid).with_detail("start_at_ms: unix ms, before the year 10000"));
     }
-    act_and_show(
+    submit_and_read(
         state,
         user,
         auction,
@@ -402,25 +407,25 @@ pub(crate) async fn schedule(
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/start", params(("id" = String, Path)),
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn start(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
-    key: Key,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
 ) -> Result<axum::Json<AuctionBody>, Problem> {
-    sells(&user)?;
-    act_and_show(state, user, auction, key, Action::Start { schedule_version: None }).await
+    require_seller(&user)?;
+    submit_and_read(state, user, auction, key, Action::Start { schedule_version: None }).await
 }
 
 /// Resume a paused auction.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/resume", params(("id" = String, Path)),
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn resume(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
-    key: Key,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
 ) -> Result<axum::Json<AuctionBody>, Problem> {
-    act_and_show(state, user, auction, key, Action::Resume).await
+    submit_and_read(state, user, auction, key, Action::Resume).await
 }
 
 /// The length of a pause.
@@ -435,13 +440,13 @@ pub(crate) struct PauseInput {
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/pause", params(("id" = String, Path)), request_body = PauseInput,
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn pause(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
-    key: Key,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
     Json(input): Json<PauseInput>,
 ) -> Result<axum::Json<AuctionBody>, Problem> {
-    act_and_show(state, user, auction, key, Action::Pause { for_ms: input.for_ms }).await
+    submit_and_read(state, user, auction, key, Action::Pause { for_ms: input.for_ms }).await
 }
 
 /// The length of an extension.
@@ -456,13 +461,13 @@ pub(crate) struct ExtendInput {
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/extend", params(("id" = String, Path)), request_body = ExtendInput,
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn extend(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
-    key: Key,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
     Json(input): Json<ExtendInput>,
 ) -> Result<axum::Json<AuctionBody>, Problem> {
-    act_and_show(state, user, auction, key, Action::Extend { ms: input.ms }).await
+    submit_and_read(state, user, auction, key, Action::Extend { ms: input.ms }).await
 }
 
 /// The reason for a cancellation.
@@ -477,13 +482,13 @@ pub(crate) struct CancelInput {
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/cancel", params(("id" = String, Path)), request_body = CancelInput,
     responses((status = 200, body = AuctionBody), (status = 401, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn cancel(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
-    key: Key,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
     Json(input): Json<CancelInput>,
 ) -> Result<axum::Json<AuctionBody>, Problem> {
-    act_and_show(state, user, auction, key, Action::Cancel { reason: input.reason }).await
+    submit_and_read(state, user, auction, key, Action::Cancel { reason: input.reason }).await
 }
 
 /// A bid.
@@ -508,14 +513,14 @@ pub(crate) struct BidInput {
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem),
         (status = 429, body = Problem), (status = 504, body = Problem)))]
 pub(crate) async fn bid(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
-    Key(key): Key,
+    AuthUser(user): AuthUser,
+    IdempotencyKey(key): IdempotencyKey,
     headers: HeaderMap,
     Json(input): Json<BidInput>,
 ) -> Result<axum::Json<VerdictBody>, Problem> {
-    let missing = || Problem::edge(EdgeCode::BadRequest).because("Idempotency-Key is required");
+    let missing = || Problem::edge(EdgeCode::BadRequest).with_detail("Idempotency-Key is required");
     let id = Some(key.ok_or_else(missing)?);
     let amount = money(input.amount)?;
     debug_assert!(amount <= MONEY_MAX);
@@ -531,9 +536,9 @@ pub(crate) async fn bid(
             Action::Bid { amount }
         },
     };
-    let verdict = match state.settled(&command) {
+    let verdict = match state.local_verdict(&command) {
         Some(verdict) => verdict,
-        None => state.bid(command, parent(&headers)).await?,
+        None => state.bid(command, trace_parent(&headers)).await?,
     };
     if verdict.outcome.is_err() {
         Err(Problem::from(&verdict))
@@ -543,7 +548,7 @@ pub(crate) async fn bid(
 }
 
 /// Extracts the caller's trace context (W3C `traceparent`), if a propagator is installed.
-fn parent(headers: &HeaderMap) -> Option<opentelemetry::Context> {
+fn trace_parent(headers: &HeaderMap) -> Option<opentelemetry::Context> {
     struct Carrier<'a>(&'a HeaderMap);
     impl opentelemetry::propagation::Extractor for Carrier<'_> {
         fn get(&self, key: &str) -> Option<&str> {
@@ -560,17 +565,17 @@ fn parent(headers: &HeaderMap) -> Option<opentelemetry::Context> {
 
 /// Validates an otherwise valid auction in which the field at a JSON pointer, such as `/rush/floor_ms`, is replaced.
 #[cfg(test)]
-pub(crate) fn bounds(place: &str, value: serde_json::Value) -> Result<(), String> {
+pub(crate) fn bounds(pointer: &str, value: serde_json::Value) -> Result<(), String> {
     let mut body = serde_json::json!({
         "title": "t", "description": "", "increments": [[0, 1]],
         "currency": "KRW", "start_price": 1, "duration_ms": 60_000, "reserve": 1, "buy_now": 1_000_000_000_000_000_u64,
         "rush": {"cut_ppm_max": 1, "cut_per_raise_ppm": 1, "floor_ms": 3_000},
         "soft_close": {"window_ms": 1_000, "reset_to_ms": 3_600_000, "extensions_max": 1},
     });
-    if place == "/buy_now" {
+    if pointer == "/buy_now" {
         body["reserve"] = serde_json::Value::Null;
     }
-    *body.pointer_mut(place).ok_or("no such place")? = value;
+    *body.pointer_mut(pointer).ok_or("no such place")? = value;
     let input: AuctionInput = serde_json::from_value(body).map_err(|error| error.to_string())?;
     let seller = User {
         id: Id::parse("sel").ok_or("id")?,
@@ -579,7 +584,7 @@ pub(crate) fn bounds(place: &str, value: serde_json::Value) -> Result<(), String
         expires_at_ms: 0,
     };
     let definition = input.definition(&seller).map_err(|problem| problem.code.to_owned())?;
-    definition.validate().map_err(|wrong| wrong.field.to_owned())
+    definition.validate().map_err(|invalid| invalid.field.to_owned())
 }
 
 #[cfg(test)]

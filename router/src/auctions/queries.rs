@@ -3,7 +3,7 @@
 use crate::{
     auth::User,
     dto::{AuctionBody, ChatBody, EventBody},
-    edge::{Listed, Over, State, may_see},
+    edge::{ActiveList, AppState, ClosedPage, authorize_view},
     http::{
         AuctionPath, Caller, Peer,
         problem::{EdgeCode, Problem},
@@ -13,7 +13,7 @@ use crate::{
 use auction::{AuctionId, AuctionView, Event, Id, Phase, Reason};
 use axum::{
     body::{Body, Bytes},
-    extract::{Query, State as FromState, rejection::QueryRejection},
+    extract::{Query, State, rejection::QueryRejection},
     http::{HeaderMap, StatusCode, header},
     response::{IntoResponse, Response},
 };
@@ -31,12 +31,12 @@ use utoipa::{IntoParams, ToSchema};
 pub(crate) fn query<T>(query: Result<Query<T>, QueryRejection>) -> Result<T, Problem> {
     query
         .map(|Query(q)| q)
-        .map_err(|why| Problem::edge(EdgeCode::BadRequest).because(why.body_text()))
+        .map_err(|why| Problem::edge(EdgeCode::BadRequest).with_detail(why.body_text()))
 }
 
-fn page_size(state: &State, asked: Option<u32>, usual: usize) -> usize {
-    asked
-        .map_or(usual, |asked| asked as usize)
+fn page_size(state: &AppState, requested: Option<u32>, default: usize) -> usize {
+    requested
+        .map_or(default, |requested| requested as usize)
         .clamp(1, state.options.page_max)
 }
 
@@ -75,7 +75,7 @@ const CLOSED: usize = 3;
 /// Closed auctions scanned per page when filtering by seller. Such a page may be short.
 const SCAN: usize = 200;
 /// Pages of closed auctions that may be read concurrently.
-pub(crate) const PAGES: usize = 16;
+pub(crate) const MAX_CONCURRENT_PAGES: usize = 16;
 
 fn group(phase: Phase) -> usize {
     match phase {
@@ -90,18 +90,18 @@ fn group(phase: Phase) -> usize {
 #[utoipa::path(get, path = "/api/v1/auctions", params(ListQuery),
     responses((status = 200, body = Page), (status = 400, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn list(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Peer(peer): Peer,
     Caller(caller): Caller,
-    wish: Result<Query<ListQuery>, QueryRejection>,
+    params: Result<Query<ListQuery>, QueryRejection>,
 ) -> Result<axum::Json<Page>, Problem> {
-    let wish = query(wish)?;
-    let bad = |what: &str| Problem::edge(EdgeCode::BadRequest).because(what);
+    let params = query(params)?;
+    let bad = |what: &str| Problem::edge(EdgeCode::BadRequest).with_detail(what);
     let mut groups = [true, true, false, true];
-    if let Some(words) = wish.state.as_deref().filter(|s| !s.is_empty()) {
+    if let Some(states) = params.state.as_deref().filter(|s| !s.is_empty()) {
         groups = [false; 4];
-        for word in words.split(',') {
-            let known = GROUPS.iter().position(|g| *g == word.trim());
+        for name in states.split(',') {
+            let known = GROUPS.iter().position(|g| *g == name.trim());
             groups[known.ok_or_else(|| bad("state: live, scheduled, draft, closed"))?] = true;
         }
     }
@@ -109,34 +109,35 @@ pub(crate) async fn list(
     if groups[CLOSED] {
         state.limit_read(peer, caller.as_ref())?;
     }
-    let after = match wish.cursor.as_deref().filter(|c| !c.is_empty()) {
+    let after = match params.cursor.as_deref().filter(|c| !c.is_empty()) {
         None => None,
-        Some(text) => Some(cursor(text).ok_or_else(|| bad("cursor is none of ours"))?),
+        Some(text) => Some(cursor(text).ok_or_else(|| bad("invalid cursor"))?),
     };
-    let limit = page_size(&state, wish.limit, 50);
-    let listed = listed(&state).await?;
-    let sold_by = |v: &AuctionView| wish.seller.as_deref().is_none_or(|s| s == v.definition.seller.as_str());
-    let may = |v: &AuctionView| may_see(v, caller.as_ref().map(|u| (&u.id, u.rights))).is_ok();
-    let shown = |v: &&AuctionView| {
+    let limit = page_size(&state, params.limit, 50);
+    let cached = active_auctions(&state).await?;
+    let seller = params.seller.as_deref();
+    let sold_by = |v: &AuctionView| seller.is_none_or(|s| s == v.definition.seller.as_str());
+    let is_visible = |v: &AuctionView| authorize_view(v, caller.as_ref().map(|u| (&u.id, u.rights))).is_ok();
+    let is_listed = |v: &&AuctionView| {
         groups[group(v.phase)]
-            && may(v)
+            && is_visible(v)
             && sold_by(v)
             && after.as_ref().is_none_or(|(g, id)| (group(v.phase), &v.id) > (*g, id))
     };
-    let going_on = listed.views.iter().filter(shown);
-    let mut page: Vec<AuctionView> = going_on.take(limit + 1).cloned().collect();
+    let active = cached.views.iter().filter(is_listed);
+    let mut page: Vec<AuctionView> = active.take(limit + 1).cloned().collect();
     let mut more = page.len() > limit;
     page.truncate(limit);
     let mut last = page.last().map(|v| (group(v.phase), v.id.clone()));
-    let mut missing = listed.missing.to_vec();
+    let mut missing = cached.missing.to_vec();
     if !more && groups[CLOSED] {
         let from = after.filter(|(g, _)| *g == CLOSED).map(|(_, id)| id);
-        let room = limit - page.len();
-        let scan = wish.seller.as_ref().map_or(room, |_| room.max(SCAN));
-        let over = over(&state, from, scan).await;
-        missing.extend(over.missing.iter().filter(|shard| !listed.missing.contains(shard)));
-        more = over.more;
-        for (id, view) in over.found.iter() {
+        let remaining = limit - page.len();
+        let scan = params.seller.as_ref().map_or(remaining, |_| remaining.max(SCAN));
+        let closed = closed_page(&state, from, scan).await;
+        missing.extend(closed.missing.iter().filter(|shard| !cached.missing.contains(shard)));
+        more = closed.more;
+        for (id, view) in closed.found.iter() {
             if page.len() == limit {
                 more = true;
                 break;
@@ -144,7 +145,7 @@ pub(crate) async fn list(
             // The cursor advances past unreadable auctions too.
             last = Some((CLOSED, id.clone()));
             match view {
-                Some(view) => page.extend((sold_by(view) && may(view)).then(|| view.clone())),
+                Some(view) => page.extend((sold_by(view) && is_visible(view)).then(|| view.clone())),
                 None => missing.push(state.routes.shard_of(id).0),
             }
         }
@@ -164,53 +165,53 @@ fn cursor(text: &str) -> Option<(usize, Id)> {
     Some((group.parse().ok()?, Id::parse(id)?))
 }
 
-pub(crate) fn body(state: &State, view: &AuctionView) -> AuctionBody {
+pub(crate) fn body(state: &AppState, view: &AuctionView) -> AuctionBody {
     let shard = state.routes.shard_of(&view.id);
     AuctionBody::of(view, shard.0, state.ports.shards.clock(shard).map(|c| c.now))
 }
 
 /// Returns a page of closed auctions from all shards, sorted by id and cached for `list_cache_ms`.
-async fn over(state: &Arc<State>, after: Option<Id>, many: usize) -> Over {
-    let fresh = Duration::from_millis(state.options.list_cache_ms);
-    let gathering = async {
+async fn closed_page(state: &Arc<AppState>, after: Option<Id>, limit: usize) -> ClosedPage {
+    let ttl = Duration::from_millis(state.options.list_cache_ms);
+    let fetch = async {
         // The semaphore is never closed.
-        let _turn = state.gatherings.acquire().await.ok();
-        gather_over(state, after.as_ref(), many).await
+        let _permit = state.page_permits.acquire().await.ok();
+        fetch_closed_page(state, after.as_ref(), limit).await
     };
-    state.over.get((after.clone(), many), fresh, gathering).await
+    state.closed_pages.get((after.clone(), limit), ttl, fetch).await
 }
 
 /// Fetches the ids first, with one extra to learn whether another page follows, and then reads only the auctions on the
 /// page.
-async fn gather_over(state: &Arc<State>, after: Option<&Id>, many: usize) -> Over {
-    let ask = |shard| async move {
+async fn fetch_closed_page(state: &Arc<AppState>, after: Option<&Id>, limit: usize) -> ClosedPage {
+    let request = |shard| async move {
         let shards = &state.ports.shards;
-        let got = state
+        let result = state
             .routes
             .nearest(ShardId(shard), |node| {
-                shards.over(node, ShardId(shard), after, many + 1)
+                shards.closed_ids(node, ShardId(shard), after, limit + 1)
             })
             .await;
-        (shard, got)
+        (shard, result)
     };
     let (mut ids, mut missing) = (Vec::new(), Vec::new());
-    for (shard, got) in join_all((1..=state.routes.map().shards).map(ask)).await {
-        match got {
-            Ok(some) => ids.extend(some),
+    for (shard, result) in join_all((1..=state.routes.map().shards).map(request)).await {
+        match result {
+            Ok(batch) => ids.extend(batch),
             Err(_) => missing.push(shard),
         }
     }
     ids.sort_unstable();
-    let more = ids.len() > many;
-    ids.truncate(many);
+    let more = ids.len() > limit;
+    ids.truncate(limit);
     let read = |id: AuctionId| async move {
         let (shards, shard) = (&state.ports.shards, state.routes.shard_of(&id));
-        let ask = |node| shards.read(node, shard, &id, Freshness::AtLeast(0));
-        let view = state.routes.nearest(shard, ask).await.ok();
+        let request = |node| shards.read(node, shard, &id, Freshness::AtLeast(0));
+        let view = state.routes.nearest(shard, request).await.ok();
         (id, view)
     };
     let found = join_all(ids.into_iter().map(read)).await;
-    Over {
+    ClosedPage {
         found: Arc::new(found),
         more,
         missing: Arc::new(missing),
@@ -218,24 +219,24 @@ async fn gather_over(state: &Arc<State>, after: Option<&Id>, many: usize) -> Ove
 }
 
 /// Returns the auctions of all shards that are not closed, cached for `list_cache_ms`.
-pub(crate) async fn listed(state: &Arc<State>) -> Result<Listed, Problem> {
-    let mut cache = state.listed.lock().await;
-    let fresh = Duration::from_millis(state.options.list_cache_ms);
-    if let Some(listed) = cache.as_ref().filter(|l| l.at.elapsed() < fresh) {
-        return Ok(listed.clone());
+pub(crate) async fn active_auctions(state: &Arc<AppState>) -> Result<ActiveList, Problem> {
+    let mut cache = state.active_list.lock().await;
+    let ttl = Duration::from_millis(state.options.list_cache_ms);
+    if let Some(active) = cache.as_ref().filter(|l| l.at.elapsed() < ttl) {
+        return Ok(active.clone());
     }
     let shards = state.routes.map().shards;
-    let ask = |shard| async move {
-        let got = state
+    let request = |shard| async move {
+        let result = state
             .routes
             .nearest(ShardId(shard), |node| state.ports.shards.list(node, ShardId(shard)))
             .await;
-        (shard, got)
+        (shard, result)
     };
     let (mut views, mut missing) = (Vec::new(), Vec::new());
-    for (shard, got) in join_all((1..=shards).map(ask)).await {
-        match got {
-            Ok(some) => views.extend(some),
+    for (shard, result) in join_all((1..=shards).map(request)).await {
+        match result {
+            Ok(batch) => views.extend(batch),
             Err(_) => missing.push(shard),
         }
     }
@@ -246,56 +247,58 @@ pub(crate) async fn listed(state: &Arc<State>) -> Result<Listed, Problem> {
         });
     }
     views.sort_by(|a, b| (group(a.phase), &a.id).cmp(&(group(b.phase), &b.id)));
-    let listed = Listed {
+    let active = ActiveList {
         at: Instant::now(),
         views: Arc::new(views),
         missing: Arc::new(missing),
     };
-    *cache = Some(listed.clone());
-    Ok(listed)
+    *cache = Some(active.clone());
+    Ok(active)
 }
 
 /// Finds a live or scheduled auction in the list.
-pub(crate) fn going_on<'l>(listed: &'l Listed, id: &Id) -> Option<&'l AuctionView> {
+pub(crate) fn find_active<'l>(active: &'l ActiveList, id: &Id) -> Option<&'l AuctionView> {
     [Phase::Live, Phase::Scheduled].into_iter().find_map(|phase| {
         let order = |view: &AuctionView| (group(view.phase), &view.id).cmp(&(group(phase), id));
-        listed.views.get(listed.views.binary_search_by(order).ok()?)
+        active.views.get(active.views.binary_search_by(order).ok()?)
     })
 }
 
 /// Read consistency.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct OneQuery {
+pub(crate) struct GetQuery {
     /// Allows any replica that has at least this version. Without it the read is linearizable.
     at_least: Option<u64>,
 }
 
 /// Reads an auction and checks that the caller may see it.
-pub(crate) async fn seen(
-    state: &State,
+pub(crate) async fn read_visible(
+    state: &AppState,
     auction: &AuctionId,
-    fresh: Freshness,
+    freshness: Freshness,
     user: Option<&User>,
 ) -> Result<AuctionView, Problem> {
     let user = user.map(|user| (&user.id, user.rights));
-    state.let_in(auction, fresh, |view| may_see(view, user)).await
+    state
+        .authorize_read(auction, freshness, |view| authorize_view(view, user))
+        .await
 }
 
 /// Get an auction.
-#[utoipa::path(get, path = "/api/v1/auctions/{id}", params(("id" = String, Path), OneQuery),
+#[utoipa::path(get, path = "/api/v1/auctions/{id}", params(("id" = String, Path), GetQuery),
     responses((status = 200, body = AuctionBody, headers(("etag" = String, description = "For `If-Match` of an edit, and `If-None-Match`"))),
         (status = 304), (status = 404, body = Problem)))]
-pub(crate) async fn one(
-    FromState(state): FromState<Arc<State>>,
+pub(crate) async fn get(
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
     Caller(user): Caller,
     headers: HeaderMap,
-    wish: Result<Query<OneQuery>, QueryRejection>,
+    params: Result<Query<GetQuery>, QueryRejection>,
 ) -> Result<Response, Problem> {
-    let fresh = query(wish)?.at_least.map_or(Freshness::Linear, Freshness::AtLeast);
-    let view = seen(&state, &auction, fresh, user.as_ref()).await?;
-    let tag = tag(&view);
+    let freshness = query(params)?.at_least.map_or(Freshness::Linear, Freshness::AtLeast);
+    let view = read_visible(&state, &auction, freshness, user.as_ref()).await?;
+    let tag = etag(&view);
     if headers
         .get(header::IF_NONE_MATCH)
         .is_some_and(|known| known.as_bytes() == tag.as_bytes())
@@ -306,7 +309,7 @@ pub(crate) async fn one(
 }
 
 /// The ETag: the definition's version and the latest event's sequence number.
-pub(crate) fn tag(view: &AuctionView) -> String {
+pub(crate) fn etag(view: &AuctionView) -> String {
     format!("\"{}.{}\"", view.version, view.seq)
 }
 
@@ -332,15 +335,15 @@ pub(crate) struct EventPage {
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/events", params(("id" = String, Path), EventsQuery),
     responses((status = 200, body = EventPage), (status = 404, body = Problem)))]
 pub(crate) async fn events(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
     Caller(user): Caller,
-    wish: Result<Query<EventsQuery>, QueryRejection>,
+    params: Result<Query<EventsQuery>, QueryRejection>,
 ) -> Result<axum::Json<EventPage>, Problem> {
-    let wish = query(wish)?;
-    let (after, limit) = (wish.after.unwrap_or(0), page_size(&state, wish.limit, 500));
-    let fresh = wish.at_least.map_or(Freshness::Linear, Freshness::AtLeast);
-    let view = seen(&state, &auction, fresh, user.as_ref()).await?;
+    let params = query(params)?;
+    let (after, limit) = (params.after.unwrap_or(0), page_size(&state, params.limit, 500));
+    let freshness = params.at_least.map_or(Freshness::Linear, Freshness::AtLeast);
+    let view = read_visible(&state, &auction, freshness, user.as_ref()).await?;
     let events = state.routes.events(&auction, after, limit, view.seq).await?;
     let next = (events.len() == limit).then(|| events.last().map(|e| e.seq)).flatten();
     Ok(axum::Json(EventPage {
@@ -365,28 +368,28 @@ const EXPORT_PAGE: usize = 500;
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/export", params(("id" = String, Path), ExportQuery),
     responses((status = 200, content_type = "application/jsonl"), (status = 404, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn export(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
     Peer(peer): Peer,
     Caller(user): Caller,
-    wish: Result<Query<ExportQuery>, QueryRejection>,
+    params: Result<Query<ExportQuery>, QueryRejection>,
 ) -> Result<Response, Problem> {
     state.limit_read(peer, user.as_ref())?;
-    let local = match query(wish)?.replica.as_deref() {
+    let local = match query(params)?.replica.as_deref() {
         None => false,
         Some("local") => true,
-        Some(_) => return Err(Problem::edge(EdgeCode::BadRequest).because("replica is local, if given")),
+        Some(_) => return Err(Problem::edge(EdgeCode::BadRequest).with_detail("replica: must be local or absent")),
     };
     let shard = state.routes.shard_of(&auction);
     let me = state.ports.map.me();
     let view = if local {
-        let fresh = Freshness::AtLeast(0);
-        let read = state.ports.shards.read(me, shard, &auction, fresh).await;
-        read.map_err(|_| Problem::reason(Reason::NotFound).because("this node has no replica of it"))?
+        let freshness = Freshness::AtLeast(0);
+        let read = state.ports.shards.read(me, shard, &auction, freshness).await;
+        read.map_err(|_| Problem::reason(Reason::NotFound).with_detail("this node has no replica of it"))?
     } else {
         state.routes.read(&auction, Freshness::Linear).await?
     };
-    may_see(&view, user.as_ref().map(|user| (&user.id, user.rights)))?;
+    authorize_view(&view, user.as_ref().map(|user| (&user.id, user.rights)))?;
     let mut head = line(&head(&state, &view));
     let end = if local {
         line(&replica(&state, me, shard).await)
@@ -403,34 +406,41 @@ pub(crate) async fn export(
     };
     let first = export.page(0).await?;
     head.extend(lines(&first));
-    let seen = first.last().map_or(0, |e| e.seq);
-    let rest = stream::unfold((export, seen, Some(end)), |(export, seen, end)| async move {
-        if seen < export.upto {
-            return match export.page(seen).await {
+    let last_seq = first.last().map_or(0, |e| e.seq);
+    let rest = stream::unfold((export, last_seq, Some(end)), |(export, last_seq, end)| async move {
+        if last_seq < export.upto {
+            return match export.page(last_seq).await {
                 Ok(events) if events.is_empty() => Some((
-                    Err(std::io::Error::other("the replica has no more")),
+                    Err(std::io::Error::other("the replica is missing events")),
                     (export, u64::MAX, None),
                 )),
                 Ok(events) => {
-                    let seen = events.last().map_or(u64::MAX, |e| e.seq);
-                    Some((Ok(Bytes::from(lines(&events))), (export, seen, end)))
+                    let last_seq = events.last().map_or(u64::MAX, |e| e.seq);
+                    Some((Ok(Bytes::from(lines(&events))), (export, last_seq, end)))
                 }
-                Err(_) => Some((Err(std::io::Error::other("the replica went")), (export, u64::MAX, None))),
+                Err(_) => Some((
+                    Err(std::io::Error::other("the replica is unreachable")),
+                    (export, u64::MAX, None),
+                )),
             };
         }
-        end.map(|end| (Ok(Bytes::from(end)), (export, seen, None)))
+        end.map(|end| (Ok(Bytes::from(end)), (export, last_seq, None)))
     });
-    let whole = futures_util::StreamExt::chain(stream::iter([Ok(Bytes::from(head))]), rest);
-    Ok(([(header::CONTENT_TYPE, "application/jsonl")], Body::from_stream(whole)).into_response())
+    let body_stream = futures_util::StreamExt::chain(stream::iter([Ok(Bytes::from(head))]), rest);
+    Ok((
+        [(header::CONTENT_TYPE, "application/jsonl")],
+        Body::from_stream(body_stream),
+    )
+        .into_response())
 }
 
 /// The export's first line: the auction without the fields that its events cannot prove (such as shard, time and
 /// stream), the revealed maximum bids, and the points where its history was truncated.
-fn head(state: &State, view: &AuctionView) -> serde_json::Value {
+fn head(state: &AppState, view: &AuctionView) -> serde_json::Value {
     let mut auction = serde_json::json!(body(state, view));
     if let Some(fields) = auction.as_object_mut() {
-        for passing in ["shard", "now", "stream", "frozen", "cancel_reason", "again_of"] {
-            fields.remove(passing);
+        for field in ["shard", "now", "stream", "frozen", "cancel_reason", "again_of"] {
+            fields.remove(field);
         }
     }
     let mut head = serde_json::json!({"format": "rushroom-export/3", "auction": auction});
@@ -453,7 +463,7 @@ fn head(state: &State, view: &AuctionView) -> serde_json::Value {
 }
 
 struct Export {
-    state: Arc<State>,
+    state: Arc<AppState>,
     auction: AuctionId,
     shard: ShardId,
     /// Set to read only from this node's replica.
@@ -464,10 +474,10 @@ struct Export {
 impl Export {
     async fn page(&self, after: u64) -> Result<Vec<Arc<Event>>, Problem> {
         let (shards, routes) = (&self.state.ports.shards, &self.state.routes);
-        let ask = |node| shards.events(node, self.shard, &self.auction, after, EXPORT_PAGE);
+        let request = |node| shards.events(node, self.shard, &self.auction, after, EXPORT_PAGE);
         let mut events = match self.me {
-            Some(me) => ask(me).await.map_err(|_| Problem::reason(Reason::NotFound))?,
-            None => routes.at_leader(self.shard, ask).await?,
+            Some(me) => request(me).await.map_err(|_| Problem::reason(Reason::NotFound))?,
+            None => routes.at_leader(self.shard, request).await?,
         };
         events.retain(|e| e.seq <= self.upto);
         Ok(events)
@@ -475,7 +485,7 @@ impl Export {
 }
 
 /// The trailer of a local export: the replica's node, term and applied index.
-async fn replica(state: &State, me: NodeId, shard: ShardId) -> serde_json::Value {
+async fn replica(state: &AppState, me: NodeId, shard: ShardId) -> serde_json::Value {
     let status = state.ports.admin.status().await;
     let of_shard = status["shards"]
         .as_array()
@@ -504,14 +514,14 @@ pub(crate) struct ChatPage {
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat", params(("id" = String, Path)),
     responses((status = 200, body = ChatPage), (status = 404, body = Problem)))]
 pub(crate) async fn chat(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
     Caller(user): Caller,
 ) -> Result<axum::Json<ChatPage>, Problem> {
-    seen(&state, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
+    read_visible(&state, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
     let shard = state.routes.shard_of(&auction);
-    let ask = |node| state.ports.chats.recent(node, &auction, 50);
-    let lines = state.routes.at_leader(shard, ask).await?;
+    let request = |node| state.ports.chats.recent(node, &auction, 50);
+    let lines = state.routes.at_leader(shard, request).await?;
     Ok(axum::Json(ChatPage {
         items: lines.iter().map(ChatBody::from).collect(),
     }))

@@ -22,15 +22,15 @@ pub(crate) fn install() {
     let _ = PROVIDER.install_default();
 }
 
-struct Verifies(Algorithm, DecodingKey);
+struct RingVerifier(Algorithm, DecodingKey);
 
-impl Verifier<Vec<u8>> for Verifies {
+impl Verifier<Vec<u8>> for RingVerifier {
     fn verify(&self, message: &[u8], signature: &Vec<u8>) -> std::result::Result<(), signature::Error> {
         // The token's algorithm must match the key's type, to prevent algorithm confusion.
         let verified = match (self.0, self.1.kind()) {
             (Algorithm::RS256, DecodingKeyKind::RsaModulusExponent { n, e }) => RsaPublicKeyComponents {
-                n: plain(n),
-                e: plain(e),
+                n: strip_leading_zeros(n),
+                e: strip_leading_zeros(e),
             }
             .verify(&RSA_PKCS1_2048_8192_SHA256, message, signature),
             (Algorithm::ES256, DecodingKeyKind::SecretOrDer(key)) => {
@@ -46,12 +46,12 @@ impl Verifier<Vec<u8>> for Verifies {
 }
 
 /// Strips leading zeros, which some issuers include and `ring` rejects.
-fn plain(number: &[u8]) -> &[u8] {
+fn strip_leading_zeros(number: &[u8]) -> &[u8] {
     let first = number.iter().position(|byte| *byte != 0).unwrap_or(number.len());
     &number[first..]
 }
 
-impl JwtVerifier for Verifies {
+impl JwtVerifier for RingVerifier {
     fn algorithm(&self) -> Algorithm {
         self.0
     }
@@ -64,7 +64,7 @@ fn signer(_: &Algorithm, _: &EncodingKey) -> Result<Box<dyn JwtSigner>> {
 
 fn verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtVerifier>> {
     match algorithm {
-        Algorithm::EdDSA | Algorithm::RS256 | Algorithm::ES256 => Ok(Box::new(Verifies(*algorithm, key.clone()))),
+        Algorithm::EdDSA | Algorithm::RS256 | Algorithm::ES256 => Ok(Box::new(RingVerifier(*algorithm, key.clone()))),
         _ => Err(ErrorKind::InvalidAlgorithm.into()),
     }
 }

@@ -28,7 +28,7 @@ use auction::{Actor, AuctionId, Id, Rights};
 use jsonwebtoken::Algorithm;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use signing_key::Key;
+use signing_key::SigningKey;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -64,7 +64,7 @@ impl User {
     }
 
     /// Whether the user is an operator or an auditor, who may read other users' data.
-    pub(crate) fn oversees(&self) -> bool {
+    pub(crate) fn can_audit(&self) -> bool {
         self.rights.has(Rights::OPERATOR) || self.rights.has(Rights::AUDITOR)
     }
 
@@ -77,14 +77,14 @@ impl User {
 
 /// Converts rights to role names.
 pub(crate) fn roles(rights: Rights) -> Vec<&'static str> {
-    let held = ROLES.iter().filter(|(_, right)| rights.has(*right));
-    held.map(|(word, _)| *word).collect()
+    let granted = ROLES.iter().filter(|(_, right)| rights.has(*right));
+    granted.map(|(name, _)| *name).collect()
 }
 
 /// Converts role names to rights. `None` if a name is unknown.
-pub(crate) fn rights(words: &[String]) -> Option<Rights> {
-    words.iter().try_fold(Rights::default(), |all, word| {
-        let (_, right) = ROLES.iter().find(|(known, _)| known == word)?;
+pub(crate) fn rights(names: &[String]) -> Option<Rights> {
+    names.iter().try_fold(Rights::default(), |all, name| {
+        let (_, right) = ROLES.iter().find(|(known, _)| known == name)?;
         Some(all.and(*right))
     })
 }
@@ -101,7 +101,7 @@ pub(crate) const ROLES: [(&str, Rights); 6] = [
 
 /// Why a token was rejected. The error code is `auth` in every case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum TokenError {
     /// Not a JWT, or its claims are invalid.
     #[error("malformed")]
     Malformed,
@@ -124,7 +124,7 @@ pub enum Refused {
     #[error("signed out")]
     Denied,
     /// A stream key was used for something other than publishing.
-    #[error("a stream key is good for publishing only")]
+    #[error("a stream key is valid only for publishing")]
     StreamKey,
 }
 
@@ -150,11 +150,11 @@ impl Claims {
         self.exp.saturating_mul(1000).saturating_add(self.ms.min(999))
     }
 
-    fn user(self) -> Result<User, Refused> {
-        let id = Id::parse(&self.sub).ok_or(Refused::Malformed)?;
+    fn user(self) -> Result<User, TokenError> {
+        let id = Id::parse(&self.sub).ok_or(TokenError::Malformed)?;
         let rights = ROLES
             .iter()
-            .filter(|(word, _)| self.roles.iter().any(|r| r == word))
+            .filter(|(name, _)| self.roles.iter().any(|r| r == name))
             .fold(Rights::default(), |all, (_, right)| all.and(*right));
         Ok(User {
             expires_at_ms: self.end_ms(),
@@ -168,17 +168,17 @@ impl Claims {
 /// Signs and verifies tokens.
 pub struct Tokens {
     /// Replaced as a whole, so that a rotation also clears the cache of verified tokens.
-    ring: ArcSwap<Ring>,
+    ring: ArcSwap<KeyRing>,
     ttl_ms: u64,
-    denied: revocation::Denied,
+    revocations: revocation::RevocationList,
 }
 
 /// The currently accepted keys.
-struct Ring {
+struct KeyRing {
     /// The first key signs.
-    keys: Vec<Key>,
+    keys: Vec<SigningKey>,
     /// Verified tokens. A signature check takes about 15 µs and a lookup less than 1 µs.
-    known: Mutex<HashMap<Box<str>, User>>,
+    verified: Mutex<HashMap<Box<str>, User>>,
 }
 
 impl Tokens {
@@ -186,15 +186,15 @@ impl Tokens {
     #[must_use]
     pub fn new(options: &Options) -> Tokens {
         Tokens {
-            ring: ArcSwap::from_pointee(Ring::of(&options.secrets())),
+            ring: ArcSwap::from_pointee(KeyRing::of(&options.secrets())),
             ttl_ms: options.token_ttl_ms,
-            denied: revocation::Denied::default(),
+            revocations: revocation::RevocationList::default(),
         }
     }
 
     /// Rotates the keys: the first secret signs, and all of them verify.
     pub(crate) fn replace(&self, secrets: &[Secret]) {
-        self.ring.store(Arc::new(Ring::of(secrets)));
+        self.ring.store(Arc::new(KeyRing::of(secrets)));
     }
 
     /// Issues an access token with the default lifetime. `None` only if signing fails.
@@ -235,109 +235,113 @@ impl Tokens {
         let claims = serde_json::to_vec(&claims).ok()?;
         let token = self.ring.load().keys.first()?.sign(&claims);
         if token.is_none() {
-            tracing::error!("a token could not be signed");
+            tracing::error!("failed to sign a token");
         }
         token
     }
 
     /// The public keys as a JWK set (RFC 7517), newest first.
     pub(crate) fn jwks(&self) -> serde_json::Value {
-        let key = |key: &Key| serde_json::json!({"kty": "OKP", "crv": "Ed25519", "use": "sig", "alg": "EdDSA", "kid": key.kid, "x": key.public()});
+        let key = |key: &SigningKey| serde_json::json!({"kty": "OKP", "crv": "Ed25519", "use": "sig", "alg": "EdDSA", "kid": key.kid, "x": key.public()});
         let keys: Vec<_> = self.ring.load().keys.iter().map(key).collect();
         serde_json::json!({ "keys": keys })
     }
 
     /// Revokes a user's tokens that expire at or before `until_ms`.
-    pub(crate) fn deny(&self, person: &Id, until_ms: u64) {
-        self.denied.add(person, until_ms);
+    pub(crate) fn revoke(&self, person: &Id, until_ms: u64) {
+        self.revocations.add(person, until_ms);
     }
 
     /// The active revocations.
-    pub(crate) fn denied(&self) -> Vec<(Id, u64)> {
-        self.denied.all()
+    pub(crate) fn revocations(&self) -> Vec<(Id, u64)> {
+        self.revocations.all()
     }
 
     /// Whether the token that authenticated `user` has since expired or been revoked.
-    pub(crate) fn is_over(&self, user: &User) -> bool {
-        user.expires_at_ms <= wall_ms() || self.denied.holds(user)
+    pub(crate) fn is_expired_or_revoked(&self, user: &User) -> bool {
+        user.expires_at_ms <= wall_ms() || self.revocations.contains(user)
     }
 
     /// Verifies an access token.
-    pub fn verify(&self, token: &str) -> Result<User, Refused> {
-        let user = self.proven(token)?;
-        if self.denied.holds(&user) {
-            return Err(Refused::Denied);
+    pub fn verify(&self, token: &str) -> Result<User, TokenError> {
+        let user = self.verify_signed(token)?;
+        if self.revocations.contains(&user) {
+            return Err(TokenError::Denied);
         }
         Ok(user)
     }
 
-    fn proven(&self, token: &str) -> Result<User, Refused> {
+    fn verify_signed(&self, token: &str) -> Result<User, TokenError> {
         let ring = self.ring.load();
-        if let Some(user) = ring.known.lock().get(token) {
-            let good = user.expires_at_ms > wall_ms();
-            return good.then(|| user.clone()).ok_or(Refused::Expired);
+        if let Some(user) = ring.verified.lock().get(token) {
+            let is_valid = user.expires_at_ms > wall_ms();
+            return is_valid.then(|| user.clone()).ok_or(TokenError::Expired);
         }
         let user = match ring.claims(token)? {
             claims if claims.aud == AUDIENCE => claims.user()?,
-            _ => return Err(Refused::StreamKey),
+            _ => return Err(TokenError::StreamKey),
         };
-        let mut known = ring.known.lock();
+        let mut known = ring.verified.lock();
         make_room(&mut known, KNOWN_MAX, |user| user.expires_at_ms > wall_ms());
         known.insert(token.into(), user.clone());
         Ok(user)
     }
 }
 
-impl Ring {
-    fn of(secrets: &[Secret]) -> Ring {
-        Ring {
-            keys: secrets.iter().filter_map(Key::of).collect(),
-            known: Mutex::default(),
+impl KeyRing {
+    fn of(secrets: &[Secret]) -> KeyRing {
+        KeyRing {
+            keys: secrets.iter().filter_map(SigningKey::of).collect(),
+            verified: Mutex::default(),
         }
     }
 
     /// Checks signature, issuer and expiry. Accepts both access tokens and stream keys.
-    fn claims(&self, token: &str) -> Result<Claims, Refused> {
+    fn claims(&self, token: &str) -> Result<Claims, TokenError> {
         if token.len() > TOKEN_MAX {
-            return Err(Refused::Malformed);
+            return Err(TokenError::Malformed);
         }
         let header = jsonwebtoken::decode_header(token).map_err(|e| reason(&e))?;
         if header.alg != Algorithm::EdDSA {
-            return Err(Refused::Algorithm);
+            return Err(TokenError::Algorithm);
         }
-        let kid = header.kid.ok_or(Refused::UnknownKey)?;
-        let key = self.keys.iter().find(|key| key.kid == kid).ok_or(Refused::UnknownKey)?;
-        let claims = key.claims(token).ok_or(Refused::Signature)?;
-        let claims: Claims = serde_json::from_slice(&claims).map_err(|_| Refused::Malformed)?;
+        let kid = header.kid.ok_or(TokenError::UnknownKey)?;
+        let key = self
+            .keys
+            .iter()
+            .find(|key| key.kid == kid)
+            .ok_or(TokenError::UnknownKey)?;
+        let claims = key.claims(token).ok_or(TokenError::Signature)?;
+        let claims: Claims = serde_json::from_slice(&claims).map_err(|_| TokenError::Malformed)?;
         if claims.iss != AUDIENCE || ![AUDIENCE, stream_key::AUDIENCE].contains(&claims.aud.as_str()) {
-            return Err(Refused::Audience);
+            return Err(TokenError::Audience);
         }
         if claims.end_ms() <= wall_ms() {
-            return Err(Refused::Expired);
+            return Err(TokenError::Expired);
         }
         Ok(claims)
     }
 }
 
 /// Describes an ID token error for the log.
-pub(crate) fn why_not(error: &jsonwebtoken::errors::Error) -> &'static str {
+pub(crate) fn describe_jwt_error(error: &jsonwebtoken::errors::Error) -> &'static str {
     match reason(error) {
-        Refused::Expired => "expired",
-        Refused::Audience => "for another client, or by another issuer",
-        Refused::Signature => "its signature is wrong",
-        Refused::Algorithm => "its key is of another kind",
+        TokenError::Expired => "expired",
+        TokenError::Audience => "wrong audience or issuer",
+        TokenError::Signature => "invalid signature",
+        TokenError::Algorithm => "the algorithm does not match the key",
         _ => "malformed",
     }
 }
 
-fn reason(error: &jsonwebtoken::errors::Error) -> Refused {
+fn reason(error: &jsonwebtoken::errors::Error) -> TokenError {
     use jsonwebtoken::errors::ErrorKind as Kind;
     match error.kind() {
-        Kind::ExpiredSignature => Refused::Expired,
-        Kind::InvalidAudience | Kind::InvalidIssuer => Refused::Audience,
-        Kind::InvalidSignature => Refused::Signature,
-        Kind::InvalidAlgorithm | Kind::InvalidAlgorithmName => Refused::Algorithm,
-        _ => Refused::Malformed,
+        Kind::ExpiredSignature => TokenError::Expired,
+        Kind::InvalidAudience | Kind::InvalidIssuer => TokenError::Audience,
+        Kind::InvalidSignature => TokenError::Signature,
+        Kind::InvalidAlgorithm | Kind::InvalidAlgorithmName => TokenError::Algorithm,
+        _ => TokenError::Malformed,
     }
 }
 
@@ -394,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn every_node_of_a_cluster_verifies_what_any_signed() {
+    fn any_node_verifies_a_token_from_any_other() {
         let user = tokens(b"one").verify(&mint(&tokens(b"one"))).unwrap();
         assert_eq!((user.id.as_str(), user.name.as_str()), ("guest-ann-1", "Ann"));
         assert_eq!(user.roles(), ["bidder", "seller"]);
@@ -411,65 +415,69 @@ mod tests {
         assert!(rotated.verify(&old).is_ok());
         assert!(rotated.verify(&mint(&rotated)).is_ok());
         rotated.replace(&[Secret::of(b"new")]);
-        assert_eq!(rotated.verify(&old), Err(Refused::UnknownKey), "it was known");
+        assert_eq!(
+            rotated.verify(&old),
+            Err(TokenError::UnknownKey),
+            "the rotation clears the cache"
+        );
     }
 
     #[test]
-    fn who_signs_out_and_in_again_at_once_is_in() {
+    fn a_token_issued_right_after_a_revocation_is_valid() {
         let (ours, ann) = (tokens(b"ours"), Id::parse("guest-ann-1").unwrap());
         let before = mint(&ours);
         let out_ms = wall_ms();
-        ours.deny(&ann, out_ms + ours.ttl_ms);
+        ours.revoke(&ann, out_ms + ours.ttl_ms);
         while wall_ms() == out_ms {}
-        assert_eq!(ours.verify(&before), Err(Refused::Denied));
+        assert_eq!(ours.verify(&before), Err(TokenError::Denied));
         assert!(ours.verify(&mint(&ours)).is_ok());
     }
 
     /// description | token | expected error
     #[rustfmt::skip]
-    fn not_ours(ours: &Tokens) -> Vec<(&'static str, String, Refused)> {
+    fn invalid_tokens(ours: &Tokens) -> Vec<(&'static str, String, TokenError)> {
         let kid = ours.ring.load().keys[0].kid.clone();
         let head = |alg: &str| serde_json::json!({"alg": alg, "typ": "JWT", "kid": kid});
-        let sealed = |key: &str, value: serde_json::Value| forged(b"ours", head("EdDSA"), with(key, value));
+        let signed = |key: &str, value: serde_json::Value| forged(b"ours", head("EdDSA"), with(key, value));
         let unsigned = |token: &str| format!("{}.", token.rsplit_once('.').unwrap().0);
         let none = forged(b"ours", head("none"), claims());
         let no_kid = forged(b"ours", serde_json::json!({"alg": "EdDSA"}), claims());
         vec![
-            ("garbage", "garbage".to_owned(), Refused::Malformed),
-            ("empty", String::new(), Refused::Malformed),
-            ("three dots", "a.b.c".to_owned(), Refused::Malformed),
-            ("huge", "x".repeat(1 << 20), Refused::Malformed),
-            ("alg none, no signature", unsigned(&none), Refused::Malformed),
-            ("alg none", none, Refused::Malformed),
-            ("alg of a shared secret", forged(b"ours", head("HS256"), claims()), Refused::Algorithm),
-            ("alg of another family", forged(b"ours", head("RS256"), claims()), Refused::Algorithm),
-            ("another cluster's key", mint(&tokens(b"theirs")), Refused::UnknownKey),
-            ("another key under our kid", forged(b"theirs", head("EdDSA"), claims()), Refused::Signature),
-            ("no kid", no_kid, Refused::UnknownKey),
-            ("signature cut off", unsigned(&mint(ours)), Refused::Signature),
-            ("expired", sealed("exp", (wall_ms() / 1000 - 1).into()), Refused::Expired),
-            ("other audience", sealed("aud", "shop".into()), Refused::Audience),
-            ("other issuer", sealed("iss", "shop".into()), Refused::Audience),
-            ("no expiry", sealed("exp", serde_json::Value::Null), Refused::Malformed),
-            ("an id that is none", sealed("sub", "a b".into()), Refused::Malformed),
+            ("garbage", "garbage".to_owned(), TokenError::Malformed),
+            ("empty", String::new(), TokenError::Malformed),
+            ("three dots", "a.b.c".to_owned(), TokenError::Malformed),
+            ("huge", "x".repeat(1 << 20), TokenError::Malformed),
+            ("alg none, no signature", unsigned(&none), TokenError::Malformed),
+            ("alg none", none, TokenError::Malformed),
+            ("alg of a shared secret", forged(b"ours", head("HS256"), claims()), TokenError::Algorithm),
+            ("alg of another family", forged(b"ours", head("RS256"), claims()), TokenError::Algorithm),
+            ("another cluster's key", mint(&tokens(b"theirs")), TokenError::UnknownKey),
+            ("another key under our kid", forged(b"theirs", head("EdDSA"), claims()), TokenError::Signature),
+            ("no kid", no_kid, TokenError::UnknownKey),
+            ("signature cut off", unsigned(&mint(ours)), TokenError::Signature),
+            ("expired", signed("exp", (wall_ms() / 1000 - 1).into()), TokenError::Expired),
+            ("other audience", signed("aud", "shop".into()), TokenError::Audience),
+            ("other issuer", signed("iss", "shop".into()), TokenError::Audience),
+            ("no expiry", signed("exp", serde_json::Value::Null), TokenError::Malformed),
+            ("a malformed id", signed("sub", "a b".into()), TokenError::Malformed),
         ]
     }
 
     #[test]
-    fn what_is_not_ours_is_refused() {
+    fn invalid_tokens_are_rejected() {
         let ours = tokens(b"ours");
-        for (what, token, why) in not_ours(&ours) {
+        for (what, token, why) in invalid_tokens(&ours) {
             assert_eq!(ours.verify(&token), Err(why), "{what}");
         }
         let head = serde_json::json!({"alg": "EdDSA", "typ": "JWT", "kid": ours.ring.load().keys[0].kid});
         assert!(
             ours.verify(&forged(b"ours", head, claims())).is_ok(),
-            "the table's own forge is sound"
+            "the valid control token is accepted"
         );
     }
 
     #[test]
-    fn no_token_speaks_for_the_cluster_itself() {
+    fn no_token_grants_the_system_right() {
         let ours = tokens(b"ours");
         let head = serde_json::json!({"alg": "EdDSA", "kid": ours.ring.load().keys[0].kid});
         let roles = with("roles", serde_json::json!(["system", "SYSTEM", "operator"]));

@@ -15,38 +15,38 @@ use std::{
 };
 
 #[derive(Default)]
-pub(super) struct Denied {
+pub(super) struct RevocationList {
     /// Lets every request skip the lock in the common case that nothing was ever revoked.
     any: AtomicBool,
     until_ms: Mutex<HashMap<Id, u64>>,
 }
 
-impl Denied {
+impl RevocationList {
     pub(super) fn add(&self, person: &Id, until_ms: u64) {
         if until_ms <= wall_ms() {
             return;
         }
-        let mut denied = self.until_ms.lock();
-        if denied.len() == denied.capacity() {
+        let mut list = self.until_ms.lock();
+        if list.len() == list.capacity() {
             let now_ms = wall_ms();
-            denied.retain(|_, until| *until > now_ms);
+            list.retain(|_, until| *until > now_ms);
             // Leave room for as many entries again, so that the sweeps cost constant time per insertion.
-            let live = denied.len();
-            denied.reserve(live);
+            let live = list.len();
+            list.reserve(live);
         }
-        let until = denied.entry(person.clone()).or_default();
+        let until = list.entry(person.clone()).or_default();
         *until = until_ms.max(*until);
         self.any.store(true, Ordering::Relaxed);
     }
 
     /// The entries that have not expired.
     pub(super) fn all(&self) -> Vec<(Id, u64)> {
-        let (denied, now_ms) = (self.until_ms.lock(), wall_ms());
-        let lasting = denied.iter().filter(|(_, until_ms)| **until_ms > now_ms);
-        lasting.map(|(person, until_ms)| (person.clone(), *until_ms)).collect()
+        let (list, now_ms) = (self.until_ms.lock(), wall_ms());
+        let active = list.iter().filter(|(_, until_ms)| **until_ms > now_ms);
+        active.map(|(person, until_ms)| (person.clone(), *until_ms)).collect()
     }
 
-    pub(super) fn holds(&self, user: &User) -> bool {
+    pub(super) fn contains(&self, user: &User) -> bool {
         let until = || self.until_ms.lock().get(&user.id).copied();
         self.any.load(Ordering::Relaxed) && until().is_some_and(|until| user.expires_at_ms <= until)
     }
@@ -64,16 +64,16 @@ mod tests {
     #[test]
     fn no_revocation_is_dropped_before_it_expires() {
         const ACCOUNTS: usize = 100_001;
-        let (denied, until_ms) = (Denied::default(), wall_ms() + 3_600_000);
-        (0..ACCOUNTS).for_each(|n| denied.add(&account(n), until_ms));
-        assert_eq!(denied.all().len(), ACCOUNTS);
+        let (list, until_ms) = (RevocationList::default(), wall_ms() + 3_600_000);
+        (0..ACCOUNTS).for_each(|n| list.add(&account(n), until_ms));
+        assert_eq!(list.all().len(), ACCOUNTS);
     }
 
     #[test]
     fn expired_revocations_are_swept() {
-        let denied = Denied::default();
-        denied.until_ms.lock().insert(account(0), 1);
-        (1..100).for_each(|n| denied.add(&account(n), wall_ms() + 3_600_000));
-        assert!(!denied.until_ms.lock().contains_key(&account(0)));
+        let list = RevocationList::default();
+        list.until_ms.lock().insert(account(0), 1);
+        (1..100).for_each(|n| list.add(&account(n), wall_ms() + 3_600_000));
+        assert!(!list.until_ms.lock().contains_key(&account(0)));
     }
 }

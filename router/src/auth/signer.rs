@@ -11,17 +11,17 @@ use ring::hmac;
 use std::sync::Arc;
 
 /// Holds the cluster's keys, newest first.
-pub(crate) struct Seals(ArcSwap<Vec<hmac::Key>>);
+pub(crate) struct Signer(ArcSwap<Vec<hmac::Key>>);
 
 /// A verified value and the key that signed it.
-pub(crate) struct Opened<'a> {
+pub(crate) struct VerifiedValue<'a> {
     pub(crate) text: &'a str,
     key: hmac::Key,
 }
 
-impl Seals {
-    pub(crate) fn new(options: &Options) -> Seals {
-        Seals(ArcSwap::from_pointee(keys(&options.secrets())))
+impl Signer {
+    pub(crate) fn new(options: &Options) -> Signer {
+        Signer(ArcSwap::from_pointee(keys(&options.secrets())))
     }
 
     /// Rotates the keys: the first secret signs, and all of them verify.
@@ -30,27 +30,27 @@ impl Seals {
     }
 
     /// Returns `text.SIGNATURE`. The text is not encrypted and must not contain control characters.
-    pub(crate) fn seal(&self, what: &str, text: &str) -> String {
+    pub(crate) fn sign(&self, purpose: &str, text: &str) -> String {
         self.0
             .load()
             .first()
-            .map_or_else(String::new, |key| format!("{text}.{}", derive(key, what, text)))
+            .map_or_else(String::new, |key| format!("{text}.{}", derive(key, purpose, text)))
     }
 
     /// Verifies a value that was signed for the same purpose.
-    pub(crate) fn open<'a>(&self, what: &str, sealed: &'a str) -> Option<Opened<'a>> {
-        let (text, seal) = sealed.rsplit_once('.')?;
-        let seal = URL_SAFE_NO_PAD.decode(seal).ok()?;
-        let fits = |key: &&hmac::Key| hmac::verify(key, &message(what, text), &seal).is_ok();
+    pub(crate) fn verify<'a>(&self, purpose: &str, signed: &'a str) -> Option<VerifiedValue<'a>> {
+        let (text, signature) = signed.rsplit_once('.')?;
+        let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
+        let fits = |key: &&hmac::Key| hmac::verify(key, &message(purpose, text), &signature).is_ok();
         let key = self.0.load().iter().find(fits)?.clone();
-        Some(Opened { text, key })
+        Some(VerifiedValue { text, key })
     }
 }
 
-impl Opened<'_> {
+impl VerifiedValue<'_> {
     /// Derives a secret value from the text, as 43 base64url characters.
-    pub(crate) fn derive(&self, what: &str) -> String {
-        derive(&self.key, what, self.text)
+    pub(crate) fn derive(&self, purpose: &str) -> String {
+        derive(&self.key, purpose, self.text)
     }
 }
 
@@ -63,12 +63,12 @@ fn keys(secrets: &[Secret]) -> Vec<hmac::Key> {
     secrets.iter().map(key).collect()
 }
 
-fn message(what: &str, text: &str) -> Vec<u8> {
-    [what.as_bytes(), b"\n", text.as_bytes()].concat()
+fn message(purpose: &str, text: &str) -> Vec<u8> {
+    [purpose.as_bytes(), b"\n", text.as_bytes()].concat()
 }
 
-fn derive(key: &hmac::Key, what: &str, text: &str) -> String {
-    URL_SAFE_NO_PAD.encode(hmac::sign(key, &message(what, text)).as_ref())
+fn derive(key: &hmac::Key, purpose: &str, text: &str) -> String {
+    URL_SAFE_NO_PAD.encode(hmac::sign(key, &message(purpose, text)).as_ref())
 }
 
 #[cfg(test)]
@@ -76,8 +76,8 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    fn seals(secret: &[u8], old: &[&[u8]]) -> Seals {
-        Seals::new(&Options {
+    fn signer(secret: &[u8], old: &[&[u8]]) -> Signer {
+        Signer::new(&Options {
             token_secret: Secret::of(secret),
             token_secrets_old: old.iter().map(|old| Secret::of(old)).collect(),
             ..Options::default()
@@ -85,29 +85,32 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_sealed_for_this_use_by_this_cluster_opens() {
-        let ours = seals(b"ours", &[]);
-        let sealed = ours.seal("a", "x.1");
-        assert_eq!(ours.open("a", &sealed).unwrap().text, "x.1");
-        let other = sealed.replacen("x.1", "x.2", 1);
-        for (what, by, r#use, text) in [
+    fn verification_needs_the_same_key_purpose_and_text() {
+        let ours = signer(b"ours", &[]);
+        let signed = ours.sign("a", "x.1");
+        assert_eq!(ours.verify("a", &signed).unwrap().text, "x.1");
+        let other = signed.replacen("x.1", "x.2", 1);
+        for (case, by, purpose, text) in [
             ("another text", &ours, "a", other.as_str()),
             ("another use", &ours, "b", &sealed),
-            ("another cluster", &seals(b"theirs", &[]), "a", &sealed),
+            ("another cluster", &signer(b"theirs", &[]), "a", &sealed),
             ("cut", &ours, "a", &sealed[..sealed.len() - 1]),
             ("no seal", &ours, "a", "x.1"),
             ("empty", &ours, "a", ""),
         ] {
-            assert!(by.open(r#use, text).is_none(), "{what}");
+            assert!(by.verify(purpose, text).is_none(), "{case}");
         }
     }
 
     #[test]
-    fn a_rotation_breaks_nothing_that_is_under_way() {
-        let sealed = seals(b"old", &[]).seal("a", "x");
-        let rotated = seals(b"new", &[b"old"]);
-        let (before, old) = (rotated.open("a", &sealed).unwrap(), seals(b"old", &[]));
-        assert_eq!(before.derive("state"), old.open("a", &sealed).unwrap().derive("state"));
-        assert!(old.open("a", &rotated.seal("a", "x")).is_none(), "the newest seals");
+    fn old_signatures_verify_after_a_rotation() {
+        let signed = signer(b"old", &[]).sign("a", "x");
+        let rotated = signer(b"new", &[b"old"]);
+        let (before, old) = (rotated.verify("a", &signed).unwrap(), signer(b"old", &[]));
+        assert_eq!(
+            before.derive("state"),
+            old.verify("a", &signed).unwrap().derive("state")
+        );
+        assert!(old.verify("a", &rotated.sign("a", "x")).is_none(), "the newest seals");
     }
 }

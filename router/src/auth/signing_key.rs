@@ -12,19 +12,19 @@ use aws_lc_rs::{
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 
-pub(super) struct Key {
+pub(super) struct SigningKey {
     /// The key id in each token's header.
     pub(super) kid: String,
     pair: Ed25519KeyPair,
 }
 
-impl Key {
+impl SigningKey {
     /// Never `None` in practice, because any 32 bytes are a valid seed.
-    pub(super) fn of(secret: &Secret) -> Option<Key> {
+    pub(super) fn of(secret: &Secret) -> Option<SigningKey> {
         let pair = Ed25519KeyPair::from_seed_unchecked(&secret.0).ok()?;
         let named = digest(&SHA256, pair.public_key().as_ref());
         let kid = URL_SAFE_NO_PAD.encode(&named.as_ref()[..9]);
-        Some(Key { kid, pair })
+        Some(SigningKey { kid, pair })
     }
 
     /// The public key as the `x` of a JWK (RFC 8037).
@@ -61,8 +61,8 @@ mod tests {
     use ring::signature::{ED25519, UnparsedPublicKey};
 
     #[test]
-    fn a_token_is_good_for_whoever_has_the_public_half() {
-        let key = Key::of(&Secret::of(b"ours")).unwrap();
+    fn a_token_verifies_with_the_public_key() {
+        let key = SigningKey::of(&Secret::of(b"ours")).unwrap();
         let token = key.sign(br#"{"sub":"ann"}"#).unwrap();
         let (message, signature) = token.rsplit_once('.').unwrap();
         let public = URL_SAFE_NO_PAD.decode(key.public()).unwrap();
@@ -74,8 +74,8 @@ mod tests {
     }
 
     #[test]
-    fn no_other_byte_will_do() {
-        let key = Key::of(&Secret::of(b"ours")).unwrap();
+    fn changing_any_byte_invalidates_a_token() {
+        let key = SigningKey::of(&Secret::of(b"ours")).unwrap();
         let token = key.sign(br#"{"sub":"ann"}"#).unwrap();
         for at in 0..token.len() {
             let mut other = token.clone().into_bytes();

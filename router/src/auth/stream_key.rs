@@ -3,7 +3,7 @@
 //! An encoder keeps its credential in its settings, where a seller's access token would expose all of the seller's
 //! rights. A stream key has its own audience, so access token verification rejects it, even on older nodes.
 
-use super::{Refused, Tokens, User};
+use super::{TokenError, Tokens, User};
 use auction::{AuctionId, Id, Rights};
 
 pub(super) const AUDIENCE: &str = "rushroom-publish";
@@ -21,19 +21,19 @@ impl Tokens {
     }
 
     /// Verifies a stream key or an access token. Returns the user and, for a stream key, its auction.
-    pub(crate) fn verify_publisher(&self, token: &str) -> Result<(User, Option<AuctionId>), Refused> {
+    pub(crate) fn verify_publisher(&self, token: &str) -> Result<(User, Option<AuctionId>), TokenError> {
         let mut claims = self.ring.load().claims(token)?;
-        let only = match claims.auction.take() {
-            Some(auction) => Some(Id::parse(&auction).ok_or(Refused::Malformed)?),
+        let scope = match claims.auction.take() {
+            Some(auction) => Some(Id::parse(&auction).ok_or(TokenError::Malformed)?),
             // A stream key without an auction must not grant access to all of them.
-            None if claims.aud == AUDIENCE => return Err(Refused::Malformed),
+            None if claims.aud == AUDIENCE => return Err(TokenError::Malformed),
             None => None,
         };
         let user = claims.user()?;
-        if self.denied.holds(&user) {
-            return Err(Refused::Denied);
+        if self.revocations.contains(&user) {
+            return Err(TokenError::Denied);
         }
-        Ok((user, only))
+        Ok((user, scope))
     }
 }
 
@@ -44,7 +44,7 @@ mod tests {
     use crate::options::{Options, Secret};
 
     #[test]
-    fn a_key_proves_a_publisher_of_one_auction_and_nobody_else() {
+    fn a_stream_key_only_publishes_to_its_auction() {
         let tokens = Tokens::new(&Options {
             token_secret: Secret::of(b"ours"),
             ..Options::default()
@@ -57,23 +57,23 @@ mod tests {
         // description | token | result as an access token | result as a publisher token
         let table = [
             ("her own token", own, Ok("ann"), Ok(None)),
-            ("a key", key, Err(Refused::StreamKey), Ok(Some("tea"))),
+            ("a key", key, Err(TokenError::StreamKey), Ok(Some("tea"))),
             (
                 "a key to nowhere",
                 nowhere,
-                Err(Refused::StreamKey),
-                Err(Refused::Malformed),
+                Err(TokenError::StreamKey),
+                Err(TokenError::Malformed),
             ),
         ];
-        for (what, token, person, place) in table {
+        for (what, token, person, target) in table {
             let (proved, publishes) = (tokens.verify(&token), tokens.verify_publisher(&token));
             assert_eq!(
                 proved.as_ref().map(|user| user.id.as_str()),
                 person.as_ref().copied(),
                 "{what}"
             );
-            let only = publishes.as_ref().map(|(_, only)| only.as_ref().map(Id::as_str));
-            assert_eq!(only, place.as_ref().copied(), "{what}");
+            let scope = publishes.as_ref().map(|(_, scope)| scope.as_ref().map(Id::as_str));
+            assert_eq!(scope, target.as_ref().copied(), "{what}");
         }
         let (key, _) = tokens.mint_stream_key(&seller, &id("tea")).unwrap();
         assert_eq!(
@@ -82,8 +82,8 @@ mod tests {
             "no more than it needs"
         );
         let (own, ann) = tokens.mint(&id("ann"), "Ann", rights).unwrap();
-        tokens.deny(&ann.id, ann.expires_at_ms);
+        tokens.revoke(&ann.id, ann.expires_at_ms);
         let publishes = tokens.verify_publisher(&own);
-        assert_eq!(publishes, Err(Refused::Denied), "signed out everywhere");
+        assert_eq!(publishes, Err(TokenError::Denied), "signed out everywhere");
     }
 }

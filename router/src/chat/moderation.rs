@@ -3,34 +3,34 @@
 use super::{TEXT_MAX, word_filter};
 use crate::{
     accounts::guest::base32,
-    auctions::queries::seen,
+    auctions::queries::read_visible,
     auth::{User, wall_ms},
-    dto::HouseBody,
-    edge::State,
+    dto::ChatSettingsBody,
+    edge::AppState,
     http::{
-        AuctionPath, Json, Key, Signed,
+        AuctionPath, AuthUser, IdempotencyKey, Json,
         problem::{EdgeCode, Problem},
     },
-    ports::{ChatAct, ChatLine, ChatOrder, Freshness},
+    ports::{ChatEvent, ChatLine, ChatOrder, Freshness},
 };
 use auction::{
     AuctionId, Id, Reason,
     house::{Ask, Order},
 };
-use axum::extract::State as FromState;
+use axum::extract::State;
 use futures_util::StreamExt;
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 use utoipa::ToSchema;
 
 /// Maximum length of a banned word in characters.
-const WORD_LETTERS_MAX: usize = 30;
+const MAX_WORD_CHARS: usize = 30;
 
 /// A chat moderation action.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
 #[schema(as = ChatOrder)]
-pub(crate) enum Wanted {
+pub(crate) enum ModerationRequest {
     /// Sets slow mode to `s` seconds between two messages of one user. 0 disables it.
     Slow {
         #[schema(maximum = 600)]
@@ -74,11 +74,13 @@ pub(crate) enum Wanted {
     },
 }
 
-impl Wanted {
+impl ModerationRequest {
     /// Validates the request and converts it to a port command.
-    fn order(self, auction: &AuctionId, user: &User, key: Option<Id>) -> Result<ChatOrder, Problem> {
-        let unnamed = || Problem::edge(EdgeCode::Unavailable);
-        let person = |who: &str| Id::parse(who).ok_or_else(|| Problem::reason(Reason::Invalid).because("who: an id"));
+    fn into_command(self, auction: &AuctionId, user: &User, key: Option<Id>) -> Result<ChatOrder, Problem> {
+        let unavailable = || Problem::edge(EdgeCode::Unavailable);
+        let person = |who: &str| {
+            Id::parse(who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))
+        };
         let rule = |order| {
             ChatOrder::House(Ask {
                 auction: auction.clone(),
@@ -89,27 +91,27 @@ impl Wanted {
             })
         };
         Ok(match self {
-            Wanted::Slow { s } => rule(Order::Slow { s }),
-            Wanted::Quiet { who, minutes } => rule(Order::Quiet {
+            ModerationRequest::Slow { s } => rule(Order::Slow { s }),
+            ModerationRequest::Quiet { who, minutes } => rule(Order::Quiet {
                 who: person(&who)?,
                 for_ms: u64::from(minutes) * 60_000,
             }),
-            Wanted::Host { who, is } => rule(Order::Host { who: person(&who)?, is }),
-            Wanted::Pin { text } if text.chars().count() > TEXT_MAX => {
-                return Err(Problem::reason(Reason::Invalid).because("text: 300 letters at most"));
+            ModerationRequest::Host { who, is } => rule(Order::Host { who: person(&who)?, is }),
+            ModerationRequest::Pin { text } if text.chars().count() > TEXT_MAX => {
+                return Err(Problem::reason(Reason::Invalid).with_detail("text: at most 300 characters"));
             }
-            Wanted::Pin { text } => rule(Order::Pin {
+            ModerationRequest::Pin { text } => rule(Order::Pin {
                 text: text.trim().into(),
             }),
-            Wanted::Word { word, is } => {
-                let wrong = || Problem::reason(Reason::Invalid).because("word: two to thirty letters");
-                let word = word_filter::word(&word).filter(|word| word.chars().count() <= WORD_LETTERS_MAX);
+            ModerationRequest::Word { word, is } => {
+                let invalid = || Problem::reason(Reason::Invalid).with_detail("word: must be 2 to 30 characters");
+                let word = word_filter::normalize_word(&word).filter(|word| word.chars().count() <= MAX_WORD_CHARS);
                 rule(Order::Word {
-                    word: word.ok_or_else(wrong)?,
+                    word: word.ok_or_else(invalid)?,
                     is,
                 })
             }
-            Wanted::Announce { text } => ChatOrder::Announce {
+            ModerationRequest::Announce { text } => ChatOrder::Announce {
                 auction: auction.clone(),
                 actor: user.actor(),
                 line: ChatLine {
@@ -119,14 +121,14 @@ impl Wanted {
                     name: user.name.clone(),
                     id: key
                         .or_else(|| Id::parse(&base32(rand::random(), 12)))
-                        .ok_or_else(unnamed)?,
+                        .ok_or_else(unavailable)?,
                     text,
                     act: None,
                     loud: true,
                     at_ms: 0,
                 },
             },
-            Wanted::Delete { chat_epoch, cseq } => ChatOrder::TakeBack {
+            ModerationRequest::Delete { chat_epoch, cseq } => ChatOrder::TakeBack {
                 auction: auction.clone(),
                 actor: user.actor(),
                 place: (chat_epoch, cseq),
@@ -135,31 +137,31 @@ impl Wanted {
     }
 }
 
-impl From<&ChatOrder> for Wanted {
-    fn from(order: &ChatOrder) -> Wanted {
+impl From<&ChatOrder> for ModerationRequest {
+    fn from(order: &ChatOrder) -> ModerationRequest {
         match order {
             ChatOrder::TakeBack {
                 place: (chat_epoch, cseq),
                 ..
-            } => Wanted::Delete {
+            } => ModerationRequest::Delete {
                 chat_epoch: *chat_epoch,
                 cseq: *cseq,
             },
-            ChatOrder::Announce { line, .. } => Wanted::Announce {
+            ChatOrder::Announce { line, .. } => ModerationRequest::Announce {
                 text: line.text.clone(),
             },
             ChatOrder::House(ask) => match &ask.order {
-                Order::Slow { s } => Wanted::Slow { s: *s },
-                Order::Quiet { who, for_ms } => Wanted::Quiet {
+                Order::Slow { s } => ModerationRequest::Slow { s: *s },
+                Order::Quiet { who, for_ms } => ModerationRequest::Quiet {
                     who: who.into(),
                     minutes: u32::try_from(for_ms / 60_000).unwrap_or(u32::MAX),
                 },
-                Order::Host { who, is } => Wanted::Host {
+                Order::Host { who, is } => ModerationRequest::Host {
                     who: who.into(),
                     is: *is,
                 },
-                Order::Pin { text } => Wanted::Pin { text: text.clone() },
-                Order::Word { word, is } => Wanted::Word {
+                Order::Pin { text } => ModerationRequest::Pin { text: text.clone() },
+                Order::Word { word, is } => ModerationRequest::Word {
                     word: word.clone(),
                     is: *is,
                 },
@@ -169,26 +171,26 @@ impl From<&ChatOrder> for Wanted {
 }
 
 /// Moderate an auction's chat. All viewers receive the resulting settings.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/chat/orders", params(("id" = String, Path)), request_body = Wanted,
-    responses((status = 200, body = HouseBody), (status = 401, body = Problem), (status = 403, body = Problem),
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/chat/orders", params(("id" = String, Path)), request_body = ModerationRequest,
+    responses((status = 200, body = ChatSettingsBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
-pub(crate) async fn order(
-    FromState(state): FromState<Arc<State>>,
+pub(crate) async fn moderate(
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
-    key: Key,
-    Json(wanted): Json<Wanted>,
-) -> Result<axum::Json<HouseBody>, Problem> {
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
+    Json(request): Json<ModerationRequest>,
+) -> Result<axum::Json<ChatSettingsBody>, Problem> {
     state.limit_command(&user)?;
     let shard = state.routes.shard_of(&auction);
-    let order = wanted.order(&auction, &user, key.0)?;
+    let order = request.into_command(&auction, &user, key.0)?;
     let chats = &state.ports.chats;
-    let ruled = state
+    let result = state
         .routes
         .at_leader(shard, |node| chats.order(node, order.clone()))
         .await?;
-    match ruled {
-        Ok(house) => Ok(axum::Json(HouseBody::whole(&house, wall_ms()))),
+    match result {
+        Ok(house) => Ok(axum::Json(ChatSettingsBody::for_moderators(&house, wall_ms()))),
         // The message to delete does not exist.
         Err(Reason::Stale) => Err(Problem::edge(EdgeCode::NoLine)),
         Err(reason) => Err(Problem::reason(reason)),
@@ -196,30 +198,33 @@ pub(crate) async fn order(
 }
 
 /// How long to wait for the leader's first stream item, which holds the settings.
-const QUIET: Duration = Duration::from_millis(300);
+const FIRST_ITEM_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Get a chat's moderation settings, including banned words and muted users. For its moderators.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/orders", params(("id" = String, Path)),
-    responses((status = 200, body = HouseBody), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
-pub(crate) async fn rules(
-    FromState(state): FromState<Arc<State>>,
+    responses((status = 200, body = ChatSettingsBody), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
+pub(crate) async fn settings(
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
-) -> Result<axum::Json<HouseBody>, Problem> {
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<ChatSettingsBody>, Problem> {
     let (shard, chats) = (state.routes.shard_of(&auction), &state.ports.chats);
     // Fail fast for an unknown auction, which would otherwise wait for the timeout.
-    seen(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
+    read_visible(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
     // A subscription starts with the settings.
-    let mut told = state
+    let mut event = state
         .routes
         .at_leader(shard, |node| chats.follow(node, &auction, None))
         .await?;
-    let first = tokio::time::timeout(QUIET, told.next()).await.ok().flatten();
+    let first = tokio::time::timeout(FIRST_ITEM_TIMEOUT, event.next())
+        .await
+        .ok()
+        .flatten();
     match first.and_then(|line| line.act) {
-        Some(ChatAct::House(house)) if house.is_kept_by(&user.actor()) => {
-            Ok(axum::Json(HouseBody::whole(&house, wall_ms())))
+        Some(ChatEvent::House(house)) if house.is_kept_by(&user.actor()) => {
+            Ok(axum::Json(ChatSettingsBody::for_moderators(&house, wall_ms())))
         }
-        Some(ChatAct::House(_)) => Err(Problem::reason(Reason::Auth)),
+        Some(ChatEvent::House(_)) => Err(Problem::reason(Reason::Auth)),
         _ => Err(Problem::reason(Reason::NotFound)),
     }
 }
@@ -231,7 +236,7 @@ mod tests {
     use auction::Rights;
 
     #[test]
-    fn a_pinned_word_is_as_long_as_a_line_at_most() {
+    fn a_pinned_message_has_the_message_length_limit() {
         let user = User {
             id: Id::parse("seller").unwrap(),
             name: "Seller".into(),
@@ -239,11 +244,11 @@ mod tests {
             expires_at_ms: 0,
         };
         let auction = AuctionId::parse("tea").unwrap();
-        for (letters, is_taken) in [(TEXT_MAX, true), (TEXT_MAX + 1, false)] {
-            let pin = Wanted::Pin {
-                text: "차".repeat(letters),
+        for (chars, is_accepted) in [(TEXT_MAX, true), (TEXT_MAX + 1, false)] {
+            let pin = ModerationRequest::Pin {
+                text: "차".repeat(chars),
             };
-            assert_eq!(pin.order(&auction, &user, None).is_ok(), is_taken, "{letters}");
+            assert_eq!(pin.into_command(&auction, &user, None).is_ok(), is_accepted, "{chars}");
         }
     }
 }

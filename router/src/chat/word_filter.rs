@@ -6,48 +6,48 @@
 
 /// Normalizes a banned word. `None` if fewer than two characters remain.
 #[must_use]
-pub fn word(text: &str) -> Option<String> {
-    let word = squeezed(text);
+pub fn normalize_word(text: &str) -> Option<String> {
+    let word = normalize(text);
     (word.chars().count() >= 2).then_some(word)
 }
 
 /// Whether a message contains one of the normalized words.
 #[must_use]
-pub fn has<'a>(line: &str, words: impl IntoIterator<Item = &'a String>) -> bool {
+pub fn contains_any<'a>(line: &str, words: impl IntoIterator<Item = &'a String>) -> bool {
     let mut words = words.into_iter().peekable();
     if words.peek().is_none() {
         return false;
     }
-    let whole = squeezed(line);
-    let alone: Vec<String> = folded(line)
-        .split(|c: char| !is_kept(c))
+    let joined = normalize(line);
+    let tokens: Vec<String> = fold_case_and_width(line)
+        .split(|c: char| !is_word_char(c))
         .filter(|part| !part.is_empty())
-        .map(plain)
+        .map(replace_lookalikes)
         .collect();
     words.any(|word| {
         if word.is_ascii() {
-            alone.iter().any(|part| part == word)
+            tokens.iter().any(|part| part == word)
         } else {
-            whole.contains(word.as_str())
+            joined.contains(word.as_str())
         }
     })
 }
 
 /// Converts to lowercase and replaces full-width forms with ASCII.
-fn folded(text: &str) -> String {
-    let usual = |c: char| match c {
+fn fold_case_and_width(text: &str) -> String {
+    let narrow = |c: char| match c {
         '\u{ff01}'..='\u{ff5e}' => char::from_u32(c as u32 - 0xfee0).unwrap_or(c),
         c => c,
     };
-    text.chars().map(usual).flat_map(char::to_lowercase).collect()
+    text.chars().map(narrow).flat_map(char::to_lowercase).collect()
 }
 
-fn is_kept(c: char) -> bool {
+fn is_word_char(c: char) -> bool {
     c.is_alphanumeric() || matches!(c, '@' | '$')
 }
 
-fn plain(part: &str) -> String {
-    let alike = |c: char| match c {
+fn replace_lookalikes(part: &str) -> String {
+    let replace = |c: char| match c {
         '0' => 'o',
         '1' => 'i',
         '3' => 'e',
@@ -60,12 +60,12 @@ fn plain(part: &str) -> String {
     if part.chars().all(|c| c.is_ascii_digit()) {
         return part.to_owned();
     }
-    part.chars().map(alike).collect()
+    part.chars().map(replace).collect()
 }
 
-fn squeezed(text: &str) -> String {
-    let kept: String = folded(text).chars().filter(|c| is_kept(*c)).collect();
-    plain(&kept)
+fn normalize(text: &str) -> String {
+    let kept: String = fold_case_and_width(text).chars().filter(|c| is_word_char(*c)).collect();
+    replace_lookalikes(&kept)
 }
 
 #[cfg(test)]
@@ -74,12 +74,16 @@ mod tests {
 
     #[track_caller]
     fn check(line: &str, banned: &[&str], found: bool) {
-        let words: Vec<String> = banned.iter().filter_map(|text| word(text)).collect();
-        assert_eq!(has(line, &words), found, "{line:?} with {banned:?} as {words:?}");
+        let words: Vec<String> = banned.iter().filter_map(|text| normalize_word(text)).collect();
+        assert_eq!(
+            contains_any(line, &words),
+            found,
+            "{line:?} with {banned:?} as {words:?}"
+        );
     }
 
     #[test]
-    fn a_line_has_a_word_however_it_is_written() {
+    fn disguised_words_are_found() {
         for line in ["spam", "SPAM!", "no ｓｐａｍ here", "sp4m", "$pam", "a spam."] {
             check(line, &["spam"], true);
         }

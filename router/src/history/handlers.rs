@@ -3,13 +3,13 @@
 //! A shared archive is queried directly. With one archive per node, a record is stored on the node that wrote it, so
 //! all nodes are queried and the results merged.
 
-use super::records::{DeedBody, KeptBody, SaidBody, SoldBody};
+use super::records::{AuditRecord, ChatRecord, ModerationRecord, SaleRecord};
 use crate::{
-    auctions::queries::{query, seen},
+    auctions::queries::{query, read_visible},
     auth::User,
-    edge::State,
+    edge::AppState,
     http::{
-        AuctionPath, Caller, Peer, Signed,
+        AuctionPath, AuthUser, Caller, Peer,
         problem::{EdgeCode, Problem},
     },
     ports::Freshness,
@@ -17,7 +17,7 @@ use crate::{
 };
 use archive::{Note, Place};
 use auction::{Id, Reason, Rights};
-use axum::extract::{Query, State as FromState, rejection::QueryRejection};
+use axum::extract::{Query, State, rejection::QueryRejection};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
@@ -31,20 +31,24 @@ const PAGE_MAX: usize = 100;
 
 /// Reads a page of a list, newest first, and the next cursor. With `require_all`, an unreachable node is an error.
 pub(crate) async fn page<T: DeserializeOwned>(
-    state: &Arc<State>,
+    state: &Arc<AppState>,
     list: &str,
     limit: Option<u32>,
     cursor: Option<&str>,
-    whole: bool,
+    require_all: bool,
 ) -> Result<(Vec<T>, Option<String>), Problem> {
     let after = search::handlers::after(cursor)?;
     let limit = limit.map_or(50, |limit| limit as usize).clamp(1, PAGE_MAX);
-    let archive = state.ports.archive.as_ref().ok_or_else(search::handlers::away)?;
+    let archive = state
+        .ports
+        .archive
+        .as_ref()
+        .ok_or_else(search::handlers::archive_unavailable)?;
     let notes = if archive.is_shared() {
         let notes = archive.notes(list, after, limit).await;
-        notes.map_err(|_| search::handlers::away())?
+        notes.map_err(|_| search::handlers::archive_unavailable())?
     } else {
-        everywhere(state, list, after, limit, whole).await?
+        merge_from_all_nodes(state, list, after, limit, require_all).await?
     };
     let next = notes.last().filter(|_| notes.len() == limit);
     let next = next.map(|note| search::handlers::cursor(note.at_ms, &note.id));
@@ -53,22 +57,22 @@ pub(crate) async fn page<T: DeserializeOwned>(
 }
 
 /// Merges the records of all reachable nodes, keeping the latest version of each.
-async fn everywhere(
-    state: &Arc<State>,
+async fn merge_from_all_nodes(
+    state: &Arc<AppState>,
     list: &str,
     after: Option<Place>,
     limit: usize,
-    whole: bool,
+    require_all: bool,
 ) -> Result<Vec<Note>, Problem> {
     let (map, chats) = (state.routes.map(), &state.ports.chats);
     let nodes = map.nodes.keys();
-    let told = join_all(nodes.map(|node| chats.notes(*node, list, after.clone(), limit))).await;
-    let silent = told.iter().filter(|told| told.is_err()).count();
-    if silent == told.len() || (whole && silent > 0) {
-        return Err(search::handlers::away());
+    let responses = join_all(nodes.map(|node| chats.notes(*node, list, after.clone(), limit))).await;
+    let failed = responses.iter().filter(|responses| responses.is_err()).count();
+    if failed == responses.len() || (require_all && failed > 0) {
+        return Err(search::handlers::archive_unavailable());
     }
     let mut notes: BTreeMap<(Reverse<u64>, String), Note> = BTreeMap::new();
-    for note in told.into_iter().flatten().flatten() {
+    for note in responses.into_iter().flatten().flatten() {
         let known = notes
             .entry((Reverse(note.at_ms), note.id.clone()))
             .or_insert_with(|| note.clone());
@@ -80,15 +84,15 @@ async fn everywhere(
 }
 
 /// Whether a user may see deleted messages and the moderation log.
-fn keeps(user: &User, seller: &Id) -> bool {
-    user.id == *seller || user.rights.has(Rights::MODERATOR) || user.oversees()
+fn can_moderate(user: &User, seller: &Id) -> bool {
+    user.id == *seller || user.rights.has(Rights::MODERATOR) || user.can_audit()
 }
 
 /// A page of chat history.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SaidPage {
     /// Newest first.
-    items: Vec<SaidBody>,
+    items: Vec<ChatRecord>,
     /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
 }
@@ -97,19 +101,19 @@ pub(crate) struct SaidPage {
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/history", params(("id" = String, Path), PageQuery),
     responses((status = 200, body = SaidPage), (status = 400, body = Problem), (status = 404, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn chat(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
     Peer(peer): Peer,
     Caller(user): Caller,
-    wish: Result<Query<PageQuery>, QueryRejection>,
+    params: Result<Query<PageQuery>, QueryRejection>,
 ) -> Result<axum::Json<SaidPage>, Problem> {
-    let wish = query(wish)?;
+    let params = query(params)?;
     state.limit_read(peer, user.as_ref())?;
-    let view = seen(&state, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
+    let view = read_visible(&state, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
     let list = format!("chat/{auction}");
-    let (mut items, next) = page::<SaidBody>(&state, &list, wish.limit, wish.cursor.as_deref(), false).await?;
-    let keeps = user.is_some_and(|user| keeps(&user, &view.definition.seller));
-    items.retain(|line| keeps || line.gone_by.is_none());
+    let (mut items, next) = page::<ChatRecord>(&state, &list, params.limit, params.cursor.as_deref(), false).await?;
+    let is_moderator = user.is_some_and(|user| can_moderate(&user, &view.definition.seller));
+    items.retain(|line| is_moderator || line.gone_by.is_none());
     let people: BTreeSet<Id> = items.iter().filter_map(|line| Id::parse(&line.from)).collect();
     let names = state.names_of(people).await;
     for line in &mut items {
@@ -124,7 +128,7 @@ pub(crate) async fn chat(
 #[derive(Serialize, ToSchema)]
 pub(crate) struct KeptPage {
     /// Newest first.
-    items: Vec<KeptBody>,
+    items: Vec<ModerationRecord>,
     /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
 }
@@ -133,26 +137,26 @@ pub(crate) struct KeptPage {
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/deeds", params(("id" = String, Path), PageQuery),
     responses((status = 200, body = KeptPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 503, body = Problem)))]
-pub(crate) async fn kept(
-    FromState(state): FromState<Arc<State>>,
+pub(crate) async fn moderation_log(
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
-    wish: Result<Query<PageQuery>, QueryRejection>,
+    AuthUser(user): AuthUser,
+    params: Result<Query<PageQuery>, QueryRejection>,
 ) -> Result<axum::Json<KeptPage>, Problem> {
-    let wish = query(wish)?;
-    let view = seen(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
-    if !keeps(&user, &view.definition.seller) {
-        return Err(Problem::reason(Reason::Auth).because("for who keeps order there"));
+    let params = query(params)?;
+    let view = read_visible(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
+    if !can_moderate(&user, &view.definition.seller) {
+        return Err(Problem::reason(Reason::Auth).with_detail("requires the seller or a moderator"));
     }
     let list = format!("kept/{auction}");
-    let (items, next) = page(&state, &list, wish.limit, wish.cursor.as_deref(), false).await?;
+    let (items, next) = page(&state, &list, params.limit, params.cursor.as_deref(), false).await?;
     Ok(axum::Json(KeptPage { items, next }))
 }
 
 /// Filter and pagination.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct SoldQuery {
+pub(crate) struct SalesQuery {
     /// A user id or `all`, for operators and auditors. The default is the caller's own sales and purchases.
     #[param(pattern = "^[A-Za-z0-9_-]{1,64}$")]
     who: Option<String>,
@@ -166,38 +170,40 @@ pub(crate) struct SoldQuery {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SoldPage {
     /// Newest first.
-    items: Vec<SoldBody>,
+    items: Vec<SaleRecord>,
     /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
 }
 
 /// List sales and the state of their orders.
-#[utoipa::path(get, path = "/api/v1/orders", params(SoldQuery),
+#[utoipa::path(get, path = "/api/v1/orders", params(SalesQuery),
     responses((status = 200, body = SoldPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
-pub(crate) async fn sold(
-    FromState(state): FromState<Arc<State>>,
-    Signed(user): Signed,
-    wish: Result<Query<SoldQuery>, QueryRejection>,
+pub(crate) async fn sales(
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
+    params: Result<Query<SalesQuery>, QueryRejection>,
 ) -> Result<axum::Json<SoldPage>, Problem> {
-    let wish = query(wish)?;
+    let params = query(params)?;
     state.limit_command(&user)?;
-    let who = match wish.who.as_deref().map(Id::parse) {
+    let who = match params.who.as_deref().map(Id::parse) {
         None => user.id.clone(),
         Some(Some(who)) => who,
-        Some(None) => return Err(Problem::edge(EdgeCode::BadRequest).because("who: an id, or all")),
+        Some(None) => return Err(Problem::edge(EdgeCode::BadRequest).with_detail("who: must be a user id or all")),
     };
     let is_own = who == user.id;
-    if !is_own && !user.oversees() {
-        return Err(Problem::reason(Reason::Auth).because("others' are for operators and auditors"));
+    if !is_own && !user.can_audit() {
+        return Err(
+            Problem::reason(Reason::Auth).with_detail("other users' orders require the operator or auditor role")
+        );
     }
     let list = if who.as_str() == "all" {
         "orders".into()
     } else {
         format!("orders/{who}")
     };
-    let (mut items, next) = page::<SoldBody>(&state, &list, wish.limit, wish.cursor.as_deref(), false).await?;
-    items.retain(|sold| !is_own || sold.is_of(&user.id));
+    let (mut items, next) = page::<SaleRecord>(&state, &list, params.limit, params.cursor.as_deref(), false).await?;
+    items.retain(|sold| !is_own || sold.belongs_to(&user.id));
     Ok(axum::Json(SoldPage { items, next }))
 }
 
@@ -205,7 +211,7 @@ pub(crate) async fn sold(
 #[derive(Serialize, ToSchema)]
 pub(crate) struct DeedPage {
     /// Newest first.
-    items: Vec<DeedBody>,
+    items: Vec<AuditRecord>,
     /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
 }
@@ -215,14 +221,14 @@ pub(crate) struct DeedPage {
     responses((status = 200, body = DeedPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
 pub(crate) async fn audit(
-    FromState(state): FromState<Arc<State>>,
-    Signed(user): Signed,
-    wish: Result<Query<PageQuery>, QueryRejection>,
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
+    params: Result<Query<PageQuery>, QueryRejection>,
 ) -> Result<axum::Json<DeedPage>, Problem> {
-    let wish = query(wish)?;
-    if !user.oversees() {
-        return Err(Problem::reason(Reason::Auth).because("for operators and auditors"));
+    let params = query(params)?;
+    if !user.can_audit() {
+        return Err(Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role"));
     }
-    let (items, next) = page(&state, "audit", wish.limit, wish.cursor.as_deref(), false).await?;
+    let (items, next) = page(&state, "audit", params.limit, params.cursor.as_deref(), false).await?;
     Ok(axum::Json(DeedPage { items, next }))
 }

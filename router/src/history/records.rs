@@ -4,8 +4,8 @@
 //! They use the API's own format and are served as stored, so their field names and list names must not change.
 
 use crate::{
-    accounts::name_cache::is_member,
-    chat::moderation::Wanted as ChatWanted,
+    accounts::name_cache::is_registered,
+    chat::moderation::ModerationRequest,
     dto::{AuctionBody, EventBody},
     ports::{ChatLine, ChatOrder},
 };
@@ -18,7 +18,7 @@ use utoipa::ToSchema;
 /// A sale and the latest state of its order.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[schema(as = Sold)]
-pub(crate) struct SoldBody {
+pub(crate) struct SaleRecord {
     pub(crate) auction: String,
     pub(crate) title: String,
     pub(crate) seller: String,
@@ -35,9 +35,9 @@ pub(crate) struct SoldBody {
     pub(crate) changed_ms: u64,
 }
 
-impl SoldBody {
+impl SaleRecord {
     /// Whether the user is the seller or the current buyer.
-    pub(crate) fn is_of(&self, who: &Id) -> bool {
+    pub(crate) fn belongs_to(&self, who: &Id) -> bool {
         self.seller == who.as_str() || self.to == who.as_str()
     }
 }
@@ -45,7 +45,7 @@ impl SoldBody {
 /// An archived chat message.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[schema(as = Said)]
-pub(crate) struct SaidBody {
+pub(crate) struct ChatRecord {
     /// Unix milliseconds.
     pub(crate) at_ms: u64,
     pub(crate) chat_epoch: u64,
@@ -65,7 +65,7 @@ pub(crate) struct SaidBody {
 /// A chat message in its sender's data export.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[schema(as = OwnLine)]
-pub(crate) struct OwnLineBody {
+pub(crate) struct OwnChatRecord {
     /// The chat's auction.
     pub(crate) auction: String,
     /// Unix milliseconds.
@@ -76,19 +76,19 @@ pub(crate) struct OwnLineBody {
 /// An entry in a chat's moderation log.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[schema(as = ChatDeed)]
-pub(crate) struct KeptBody {
+pub(crate) struct ModerationRecord {
     /// Unix milliseconds.
     pub(crate) at_ms: u64,
     /// The moderator.
     pub(crate) by: String,
-    #[schema(value_type = ChatWanted)]
+    #[schema(value_type = ModerationRequest)]
     pub(crate) order: Box<RawValue>,
 }
 
 /// An entry in the audit log.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[schema(as = Deed)]
-pub(crate) struct DeedBody {
+pub(crate) struct AuditRecord {
     /// Unix milliseconds.
     pub(crate) at_ms: u64,
     pub(crate) who: String,
@@ -113,7 +113,7 @@ pub fn event(event: &Event) -> String {
 /// A sale's order, as JSON.
 #[must_use]
 pub fn order(view: &AuctionView, order: &order::Order) -> String {
-    json(&SoldBody {
+    json(&SaleRecord {
         auction: (&view.id).into(),
         title: view.definition.title.clone(),
         seller: (&order.seller).into(),
@@ -129,13 +129,13 @@ pub fn order(view: &AuctionView, order: &order::Order) -> String {
 /// The record of a chat message. `gone_by` is the moderator who deleted it. A registered user's name is not stored,
 /// because the account may be deleted later.
 #[must_use]
-pub fn said(auction: &AuctionId, line: &ChatLine, gone_by: Option<&Id>) -> Note {
-    let body = SaidBody {
+pub fn chat_message(auction: &AuctionId, line: &ChatLine, gone_by: Option<&Id>) -> Note {
+    let body = ChatRecord {
         at_ms: line.at_ms,
         chat_epoch: line.chat_epoch,
         cseq: line.cseq,
         from: (&line.from).into(),
-        name: if is_member(&line.from) {
+        name: if is_registered(&line.from) {
             String::new()
         } else {
             line.name.clone()
@@ -156,40 +156,40 @@ pub fn said(auction: &AuctionId, line: &ChatLine, gone_by: Option<&Id>) -> Note 
 
 /// A copy of the message for a registered sender's data export. It survives deletion by a moderator.
 #[must_use]
-pub fn own(auction: &AuctionId, line: &ChatLine) -> Option<Note> {
-    is_member(&line.from).then(|| Note {
+pub fn own_chat_message(auction: &AuctionId, line: &ChatLine) -> Option<Note> {
+    is_registered(&line.from).then(|| Note {
         list: format!("said/{}", line.from),
-        body: json(&OwnLineBody {
+        body: json(&OwnChatRecord {
             auction: auction.into(),
             at_ms: line.at_ms,
             text: line.text.clone(),
         }),
-        ..said(auction, line, None)
+        ..chat_message(auction, line, None)
     })
 }
 
 /// The moderation log record, plus an audit entry if the actor is not the chat's seller or one of its moderators.
 #[must_use]
-pub fn kept(order: &ChatOrder, house: &House, at_ms: u64) -> Vec<Note> {
+pub fn moderation(order: &ChatOrder, house: &House, at_ms: u64) -> Vec<Note> {
     let (auction, actor) = (order.auction(), order.actor());
-    let wanted = json(&ChatWanted::from(order));
+    let request = json(&ModerationRequest::from(order));
     let mut notes = Vec::new();
     if !house.is_home_of(&actor.id) {
-        notes.push(deed(
+        notes.push(audit_entry(
             at_ms,
             actor.id.as_str(),
-            &format!("chat of {auction}: {wanted}"),
+            &format!("chat of {auction}: {request}"),
             None,
         ));
     }
-    if let Ok(order) = RawValue::from_string(wanted) {
+    if let Ok(order) = RawValue::from_string(request) {
         let by = (&actor.id).into();
         notes.push(Note {
             list: format!("kept/{auction}"),
             at_ms,
-            id: once(),
+            id: random_id(),
             order: 1,
-            body: json(&KeptBody { at_ms, by, order }),
+            body: json(&ModerationRecord { at_ms, by, order }),
         });
     }
     notes
@@ -197,13 +197,13 @@ pub fn kept(order: &ChatOrder, house: &House, at_ms: u64) -> Vec<Note> {
 
 /// The audit entry of a staff action.
 #[must_use]
-pub fn deed(at_ms: u64, who: &str, what: &str, why: Option<&str>) -> Note {
+pub fn audit_entry(at_ms: u64, who: &str, what: &str, why: Option<&str>) -> Note {
     Note {
         list: "audit".into(),
         at_ms,
-        id: once(),
+        id: random_id(),
         order: 1,
-        body: json(&DeedBody {
+        body: json(&AuditRecord {
             at_ms,
             who: who.into(),
             what: what.into(),
@@ -212,7 +212,7 @@ pub fn deed(at_ms: u64, who: &str, what: &str, why: Option<&str>) -> Note {
     }
 }
 
-fn once() -> String {
+fn random_id() -> String {
     hex::encode(rand::random::<[u8; 8]>())
 }
 

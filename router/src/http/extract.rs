@@ -3,8 +3,8 @@
 
 use super::problem::{EdgeCode, Problem};
 use crate::{
-    auth::{Refused, User},
-    edge::State,
+    auth::{TokenError, User},
+    edge::AppState,
 };
 use auction::{AuctionId, Id, Reason};
 use axum::{
@@ -26,54 +26,55 @@ fn bearer(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
         let (scheme, token) = v.split_once(' ')?;
         scheme.eq_ignore_ascii_case("bearer").then_some(token.trim())
     });
-    let wrong = || Problem::unsigned("Authorization is no bearer token");
-    token.map(Some).ok_or_else(wrong)
+    let invalid = || Problem::unauthenticated("Authorization must be a bearer token");
+    token.map(Some).ok_or_else(invalid)
 }
 
-fn unproven(why: Refused) -> Problem {
+fn invalid_token(why: TokenError) -> Problem {
     tracing::debug!(%why, "a token was refused");
-    Problem::unsigned(&why.to_string())
+    Problem::unauthenticated(&why.to_string())
 }
 
 /// The caller, if authenticated. An invalid token is rejected even where none is required.
 pub(crate) struct Caller(pub(crate) Option<User>);
 
-impl FromRequestParts<Arc<State>> for Caller {
+impl FromRequestParts<Arc<AppState>> for Caller {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &Arc<State>) -> Result<Caller, Problem> {
+    async fn from_request_parts(parts: &mut Parts, state: &Arc<AppState>) -> Result<Caller, Problem> {
         let user = bearer(&parts.headers)?.map(|token| state.tokens.verify(token));
-        user.transpose().map(Caller).map_err(unproven)
+        user.transpose().map(Caller).map_err(invalid_token)
     }
 }
 
 /// A caller that must be authenticated.
-pub(crate) struct Signed(pub(crate) User);
+pub(crate) struct AuthUser(pub(crate) User);
 
-impl FromRequestParts<Arc<State>> for Signed {
+impl FromRequestParts<Arc<AppState>> for AuthUser {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &Arc<State>) -> Result<Signed, Problem> {
+    async fn from_request_parts(parts: &mut Parts, state: &Arc<AppState>) -> Result<AuthUser, Problem> {
         let Caller(user) = Caller::from_request_parts(parts, state).await?;
-        user.map(Signed).ok_or_else(|| Problem::unsigned("a token is needed"))
+        user.map(AuthUser)
+            .ok_or_else(|| Problem::unauthenticated("a token is needed"))
     }
 }
 
 /// A publisher to the auction in the path, authenticated by an access token or by a stream key for that auction.
 pub(crate) struct Publisher(pub(crate) User);
 
-impl FromRequestParts<Arc<State>> for Publisher {
+impl FromRequestParts<Arc<AppState>> for Publisher {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &Arc<State>) -> Result<Publisher, Problem> {
+    async fn from_request_parts(parts: &mut Parts, state: &Arc<AppState>) -> Result<Publisher, Problem> {
         let AuctionPath(auction) = AuctionPath::from_request_parts(parts, state).await?;
-        let token = bearer(&parts.headers)?.ok_or_else(|| Problem::unsigned("a token is needed"))?;
-        let (user, only) = state.tokens.verify_publisher(token).map_err(unproven)?;
-        if let Some(only) = only {
-            if only != auction {
-                return Err(Problem::reason(Reason::Auth).because("this stream key is for another auction"));
+        let token = bearer(&parts.headers)?.ok_or_else(|| Problem::unauthenticated("a token is needed"))?;
+        let (user, scope) = state.tokens.verify_publisher(token).map_err(invalid_token)?;
+        if let Some(scope) = scope {
+            if scope != auction {
+                return Err(Problem::reason(Reason::Auth).with_detail("this stream key is for another auction"));
             }
-            state.may_still_sell(&user.id).await?;
+            state.check_seller_account(&user.id).await?;
         }
         Ok(Publisher(user))
     }
@@ -82,10 +83,10 @@ impl FromRequestParts<Arc<State>> for Publisher {
 /// The client's address, for rate limits.
 pub(crate) struct Peer(pub(crate) IpAddr);
 
-impl FromRequestParts<Arc<State>> for Peer {
+impl FromRequestParts<Arc<AppState>> for Peer {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &Arc<State>) -> Result<Peer, Problem> {
+    async fn from_request_parts(parts: &mut Parts, state: &Arc<AppState>) -> Result<Peer, Problem> {
         let address = parts
             .extensions
             .get::<ConnectInfo<SocketAddr>>()
@@ -94,8 +95,8 @@ impl FromRequestParts<Arc<State>> for Peer {
         let client = state.options.proxies.client(address, &parts.headers);
         // Loopback is exempt from limits. Clients behind an untrusted local proxy must not inherit that, so they share
         // one limited address.
-        let is_handed_on = client.to_canonical().is_loopback() && parts.headers.contains_key("x-forwarded-for");
-        Ok(Peer(if is_handed_on {
+        let is_forwarded = client.to_canonical().is_loopback() && parts.headers.contains_key("x-forwarded-for");
+        Ok(Peer(if is_forwarded {
             IpAddr::V4(Ipv4Addr::UNSPECIFIED)
         } else {
             client
@@ -106,10 +107,10 @@ impl FromRequestParts<Arc<State>> for Peer {
 /// The auction id in the path. A malformed id is a 404.
 pub(crate) struct AuctionPath(pub(crate) AuctionId);
 
-impl FromRequestParts<Arc<State>> for AuctionPath {
+impl FromRequestParts<Arc<AppState>> for AuctionPath {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &Arc<State>) -> Result<AuctionPath, Problem> {
+    async fn from_request_parts(parts: &mut Parts, state: &Arc<AppState>) -> Result<AuctionPath, Problem> {
         let path = Path::<String>::from_request_parts(parts, state).await;
         let id = path.ok().and_then(|Path(text)| Id::parse(&text));
         id.map(AuctionPath).ok_or_else(|| Problem::reason(Reason::NotFound))
@@ -117,18 +118,18 @@ impl FromRequestParts<Arc<State>> for AuctionPath {
 }
 
 /// The `Idempotency-Key`, if any.
-pub(crate) struct Key(pub(crate) Option<Id>);
+pub(crate) struct IdempotencyKey(pub(crate) Option<Id>);
 
-impl FromRequestParts<Arc<State>> for Key {
+impl FromRequestParts<Arc<AppState>> for IdempotencyKey {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, _: &Arc<State>) -> Result<Key, Problem> {
+    async fn from_request_parts(parts: &mut Parts, _: &Arc<AppState>) -> Result<IdempotencyKey, Problem> {
         let Some(value) = parts.headers.get("idempotency-key") else {
-            return Ok(Key(None));
+            return Ok(IdempotencyKey(None));
         };
         let id = value.to_str().ok().and_then(Id::parse);
-        let wrong = || Problem::reason(Reason::Invalid).because("Idempotency-Key: 1 to 64 of A-Z a-z 0-9 _ -");
-        id.map(|id| Key(Some(id))).ok_or_else(wrong)
+        let invalid = || Problem::reason(Reason::Invalid).with_detail("Idempotency-Key: 1 to 64 of A-Z a-z 0-9 _ -");
+        id.map(|id| IdempotencyKey(Some(id))).ok_or_else(invalid)
     }
 }
 
@@ -138,7 +139,7 @@ pub(crate) async fn body(request: Request, max: usize) -> Result<Bytes, Problem>
         .headers()
         .get(header::CONTENT_LENGTH)
         .and_then(|v| v.to_str().ok()?.parse::<u64>().ok());
-    let too_large = || Problem::edge(EdgeCode::TooLarge).because(format!("at most {max} bytes"));
+    let too_large = || Problem::edge(EdgeCode::TooLarge).with_detail(format!("at most {max} bytes"));
     if declared.is_some_and(|n| n > max as u64) {
         return Err(too_large());
     }
@@ -154,7 +155,7 @@ pub(crate) async fn body(request: Request, max: usize) -> Result<Bytes, Problem>
 }
 
 /// Whether the content type is `expected`, ignoring parameters.
-pub(crate) fn is_type(headers: &HeaderMap, expected: &str) -> bool {
+pub(crate) fn has_content_type(headers: &HeaderMap, expected: &str) -> bool {
     let value = headers
         .get(header::CONTENT_TYPE)
         .and_then(|v| v.to_str().ok())
@@ -168,13 +169,13 @@ pub(crate) fn is_type(headers: &HeaderMap, expected: &str) -> bool {
 }
 
 /// Rewrites `5.0` as `5`. JSON treats both as integers and some clients send the former, which serde rejects.
-fn whole(json: &[u8]) -> Vec<u8> {
+fn strip_zero_fractions(json: &[u8]) -> Vec<u8> {
     let (mut out, mut rest) = (Vec::with_capacity(json.len()), json);
     let (mut quoted, mut escaped) = (false, false);
-    while let Some((&octet, after)) = rest.split_first() {
+    while let Some((&byte, after)) = rest.split_first() {
         rest = after;
         // Outside strings, a dot can only be part of a number.
-        if octet == b'.' && !quoted {
+        if byte == b'.' && !quoted {
             let digits = after.iter().take_while(|c| c.is_ascii_digit()).count();
             let (fraction, more) = after.split_at(digits);
             let none = !fraction.is_empty() && fraction.iter().all(|c| *c == b'0');
@@ -183,9 +184,9 @@ fn whole(json: &[u8]) -> Vec<u8> {
                 continue;
             }
         }
-        quoted ^= octet == b'"' && !escaped;
-        escaped = octet == b'\\' && !escaped;
-        out.push(octet);
+        quoted ^= byte == b'"' && !escaped;
+        escaped = byte == b'\\' && !escaped;
+        out.push(byte);
     }
     out
 }
@@ -193,14 +194,14 @@ fn whole(json: &[u8]) -> Vec<u8> {
 /// A JSON object body. An empty body counts as `{}`.
 pub(crate) struct Json<T>(pub(crate) T);
 
-impl<T: DeserializeOwned> FromRequest<Arc<State>> for Json<T> {
+impl<T: DeserializeOwned> FromRequest<Arc<AppState>> for Json<T> {
     type Rejection = Problem;
 
-    async fn from_request(request: Request, state: &Arc<State>) -> Result<Json<T>, Problem> {
-        let json = is_type(request.headers(), "application/json");
+    async fn from_request(request: Request, state: &Arc<AppState>) -> Result<Json<T>, Problem> {
+        let json = has_content_type(request.headers(), "application/json");
         let bytes = body(request, state.options.body_max).await?;
         if !json && !bytes.is_empty() {
-            return Err(Problem::edge(EdgeCode::Unsupported).because("send application/json"));
+            return Err(Problem::edge(EdgeCode::Unsupported).with_detail("send application/json"));
         }
         let bytes: &[u8] = if bytes.is_empty() { b"{}" } else { &bytes };
         // Serde would also accept an array as a struct, field by field.
@@ -208,11 +209,11 @@ impl<T: DeserializeOwned> FromRequest<Arc<State>> for Json<T> {
             let parsed = serde_json::from_slice::<serde::de::IgnoredAny>(bytes);
             return Err(parsed.map_or_else(
                 |error| Problem::json(&error),
-                |_| Problem::edge(EdgeCode::BadRequest).because("the body is a JSON object"),
+                |_| Problem::edge(EdgeCode::BadRequest).with_detail("the body must be a JSON object"),
             ));
         }
         serde_json::from_slice(bytes)
-            .or_else(|error| serde_json::from_slice(&whole(bytes)).map_err(|_| error))
+            .or_else(|error| serde_json::from_slice(&strip_zero_fractions(bytes)).map_err(|_| error))
             .map(Json)
             .map_err(|error| Problem::json(&error))
     }
@@ -220,17 +221,21 @@ impl<T: DeserializeOwned> FromRequest<Arc<State>> for Json<T> {
 
 #[cfg(test)]
 mod tests {
-    use super::whole;
+    use super::strip_zero_fractions;
 
     #[test]
-    fn whole_numbers_are_written_as_such() {
+    fn zero_fractions_are_stripped_outside_strings() {
         let table = [
             (r#"{"a":5.0,"a":[-6.000 ,7.50]}"#, r#"{"a":5,"a":[-6 ,7.50]}"#),
             (r#"{"5.0":"5.0 \" 5.0","b":1.0e3}"#, r#"{"5.0":"5.0 \" 5.0","b":1.0e3}"#),
             (r#"{"\\":5.0,"b":5.}"#, r#"{"\\":5,"b":5.}"#),
         ];
         for (from, to) in table {
-            assert_eq!(String::from_utf8_lossy(&whole(from.as_bytes())), to, "{from}");
+            assert_eq!(
+                String::from_utf8_lossy(&strip_zero_fractions(from.as_bytes())),
+                to,
+                "{from}"
+            );
         }
     }
 }

@@ -5,4 +5,4 @@ pub(crate) mod problem;
 pub(crate) mod static_files;
 pub(crate) mod trusted_proxies;
 
-pub(crate) use extract::{AuctionPath, Caller, Json, Key, Peer, Publisher, Signed};
+pub(crate) use extract::{AuctionPath, AuthUser, Caller, IdempotencyKey, Json, Peer, Publisher};

@@ -7,7 +7,7 @@ mod codes;
 
 use crate::{
     dto::VerdictBody,
-    routing::{GiveUp, admission::Busy},
+    routing::{RouteError, admission::Busy},
 };
 use auction::{Reason, Verdict};
 use axum::{
@@ -20,13 +20,13 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 /// `Retry-After` for a full disk. It is long because an operator has to free space.
-const DISK_FULL_S: u32 = 10;
+const DISK_FULL_RETRY_S: u32 = 10;
 
 /// A problem's `type` URI, serialized from its code.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Kind(&'static str);
+pub(crate) struct ProblemType(&'static str);
 
-impl Serialize for Kind {
+impl Serialize for ProblemType {
     fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         to.collect_str(&format_args!("/problems/{}", self.0))
     }
@@ -38,7 +38,7 @@ pub(crate) struct Problem {
     /// `/problems/{code}`.
     #[serde(rename = "type")]
     #[schema(value_type = String)]
-    pub(crate) kind: Kind,
+    pub(crate) kind: ProblemType,
     /// A one-line summary in English.
     pub(crate) title: &'static str,
     /// The HTTP status.
@@ -66,7 +66,7 @@ impl Problem {
         let status = code.status();
         let (code, title, ko) = code.row();
         Problem {
-            kind: Kind(code),
+            kind: ProblemType(code),
             title,
             status: status.as_u16(),
             detail: None,
@@ -88,7 +88,7 @@ impl Problem {
             _ => StatusCode::CONFLICT,
         };
         Problem {
-            kind: Kind(reason.code()),
+            kind: ProblemType(reason.code()),
             title: reason.english(),
             status: status.as_u16(),
             detail: None,
@@ -101,8 +101,8 @@ impl Problem {
     }
 
     /// 401: the token is missing or invalid.
-    pub(crate) fn unsigned(detail: &str) -> Problem {
-        let mut problem = Problem::reason(Reason::Auth).because(detail);
+    pub(crate) fn unauthenticated(detail: &str) -> Problem {
+        let mut problem = Problem::reason(Reason::Auth).with_detail(detail);
         problem.status = StatusCode::UNAUTHORIZED.as_u16();
         problem
     }
@@ -115,7 +115,7 @@ impl Problem {
         }
     }
 
-    pub(crate) fn because(mut self, detail: impl Into<String>) -> Problem {
+    pub(crate) fn with_detail(mut self, detail: impl Into<String>) -> Problem {
         self.detail = Some(detail.into().into());
         self
     }
@@ -125,9 +125,9 @@ impl Problem {
         // serde_json calls `1e400` a syntax error, but it is valid JSON that is out of range for every field.
         let out_of_range = error.to_string().starts_with("number out of range");
         match error.classify() {
-            _ if out_of_range => Problem::reason(Reason::Invalid).because(error.to_string()),
-            serde_json::error::Category::Data => Problem::reason(Reason::Invalid).because(error.to_string()),
-            _ => Problem::edge(EdgeCode::BadRequest).because(error.to_string()),
+            _ if out_of_range => Problem::reason(Reason::Invalid).with_detail(error.to_string()),
+            serde_json::error::Category::Data => Problem::reason(Reason::Invalid).with_detail(error.to_string()),
+            _ => Problem::edge(EdgeCode::BadRequest).with_detail(error.to_string()),
         }
     }
 }
@@ -153,20 +153,20 @@ impl From<&Verdict> for Problem {
     }
 }
 
-impl From<GiveUp> for Problem {
-    fn from(why: GiveUp) -> Problem {
+impl From<RouteError> for Problem {
+    fn from(why: RouteError) -> Problem {
         match why {
-            GiveUp::Timeout => Problem::edge(EdgeCode::Timeout),
-            GiveUp::Unavailable => Problem {
+            RouteError::Timeout => Problem::edge(EdgeCode::Timeout),
+            RouteError::Unavailable => Problem {
                 retry_after_s: Some(1),
                 ..Problem::edge(EdgeCode::Unavailable)
             },
-            GiveUp::DiskFull => Problem {
-                retry_after_s: Some(DISK_FULL_S),
+            RouteError::DiskFull => Problem {
+                retry_after_s: Some(DISK_FULL_RETRY_S),
                 ..Problem::edge(EdgeCode::DiskFull)
             },
-            GiveUp::NotFound => Problem::reason(Reason::NotFound),
-            GiveUp::Lost => Problem::reason(Reason::Lost),
+            RouteError::NotFound => Problem::reason(Reason::NotFound),
+            RouteError::Lost => Problem::reason(Reason::Lost),
         }
     }
 }

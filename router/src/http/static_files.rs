@@ -13,21 +13,21 @@ use rust_embed::{EmbeddedFile, RustEmbed};
 // Defines `Dist`, the files of the web app that `build.rs` built.
 include!(concat!(env!("OUT_DIR"), "/dist.rs"));
 
-pub(crate) fn page(path: &str, asked: &HeaderMap) -> Response {
+pub(crate) fn page(path: &str, request_headers: &HeaderMap) -> Response {
     let path = path.trim_start_matches('/');
     let name = if path.is_empty() { "index.html" } else { path };
     match Dist::get(name) {
-        Some(file) => serve(name, file, asked),
+        Some(file) => serve(name, file, request_headers),
         // A missing file must be a 404, not the app's HTML.
         None if name.rsplit('/').next().is_some_and(|n| n.contains('.')) => StatusCode::NOT_FOUND.into_response(),
         None => match Dist::get("index.html") {
-            Some(file) => serve("index.html", file, asked),
+            Some(file) => serve("index.html", file, request_headers),
             None => StatusCode::NOT_FOUND.into_response(),
         },
     }
 }
 
-fn serve(name: &str, file: EmbeddedFile, asked: &HeaderMap) -> Response {
+fn serve(name: &str, file: EmbeddedFile, request_headers: &HeaderMap) -> Response {
     let etag = format!("\"{}\"", hex::encode(&file.metadata.sha256_hash()[..12]));
     let hashed = name.starts_with("assets/");
     let cache = if hashed {
@@ -35,11 +35,11 @@ fn serve(name: &str, file: EmbeddedFile, asked: &HeaderMap) -> Response {
     } else {
         "no-cache"
     };
-    let known = asked
+    let not_modified = request_headers
         .get(header::IF_NONE_MATCH)
         .and_then(|v| v.to_str().ok())
         .is_some_and(|v| v.contains(&etag));
-    let mut response = if known {
+    let mut response = if not_modified {
         StatusCode::NOT_MODIFIED.into_response()
     } else {
         let kind = mime_guess::from_path(name).first_or_octet_stream();

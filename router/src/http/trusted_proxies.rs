@@ -26,21 +26,21 @@ struct Network {
 
 /// A list entry that is neither an address nor a CIDR block.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NoNetwork(String);
+pub struct InvalidNetwork(String);
 
-impl fmt::Display for NoNetwork {
+impl fmt::Display for InvalidNetwork {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} is no address or network, as in 10.0.0.0/8", self.0)
+        write!(f, "{:?} is not an address or a network such as 10.0.0.0/8", self.0)
     }
 }
 
 impl FromStr for Proxies {
-    type Err = NoNetwork;
+    type Err = InvalidNetwork;
 
     /// Parses comma-separated addresses and CIDR blocks.
-    fn from_str(text: &str) -> Result<Proxies, NoNetwork> {
+    fn from_str(text: &str) -> Result<Proxies, InvalidNetwork> {
         let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
-        let network = |part: &str| Network::parse(part).ok_or_else(|| NoNetwork(part.into()));
+        let network = |part: &str| Network::parse(part).ok_or_else(|| InvalidNetwork(part.into()));
         parts.map(network).collect::<Result<_, _>>().map(Proxies)
     }
 }
@@ -49,12 +49,12 @@ impl Network {
     fn parse(text: &str) -> Option<Network> {
         let (address, bits) = text.split_once('/').map_or((text, None), |(a, bits)| (a, Some(bits)));
         let address: IpAddr = address.parse().ok()?;
-        let most = if address.is_ipv4() { 32 } else { 128 };
-        let bits = bits.map_or(Some(most), |bits| bits.parse().ok())?;
-        (bits <= most).then_some(Network { address, bits })
+        let max_bits = if address.is_ipv4() { 32 } else { 128 };
+        let bits = bits.map_or(Some(max_bits), |bits| bits.parse().ok())?;
+        (bits <= max_bits).then_some(Network { address, bits })
     }
 
-    fn has(&self, address: IpAddr) -> bool {
+    fn contains(&self, address: IpAddr) -> bool {
         // Left-align both families in 128 bits.
         let wide = |address: IpAddr| match address {
             IpAddr::V4(v4) => u128::from(u32::from(v4)) << 96,
@@ -67,7 +67,7 @@ impl Network {
 
 impl Proxies {
     fn trusted(&self, address: IpAddr) -> bool {
-        self.0.iter().any(|network| network.has(address))
+        self.0.iter().any(|network| network.contains(address))
     }
 
     /// The client's address for a request received from `peer`.
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn only_who_is_trusted_speaks_for_others() {
+    fn only_trusted_proxies_can_forward_an_address() {
         check("", "1.1.1.1", &["9.9.9.9"], "1.1.1.1");
         check("10.0.0.0/8", "1.1.1.1", &["9.9.9.9"], "1.1.1.1");
         check("10.0.0.0/8", "10.2.3.4", &["9.9.9.9"], "9.9.9.9");
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_client_writes_itself_is_not_believed() {
+    fn client_supplied_entries_are_ignored() {
         check("10.0.0.0/8", "10.0.0.7", &["6.6.6.6, 9.9.9.9"], "9.9.9.9");
         check("10.0.0.0/8", "10.0.0.7", &["6.6.6.6", "9.9.9.9, 10.0.0.8"], "9.9.9.9");
         check("10.0.0.0/8", "10.0.0.7", &["9.9.9.9, nonsense"], "10.0.0.7");
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_of_something_else_is_refused() {
+    fn malformed_lists_are_rejected() {
         for text in [
             "a",
             "10.0.0.0/33",

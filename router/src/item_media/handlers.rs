@@ -6,17 +6,17 @@
 
 use super::worker;
 use crate::{
-    auctions::queries::seen,
+    auctions::queries::read_visible,
     auth::wall_ms,
-    edge::State,
+    edge::AppState,
     http::{
-        AuctionPath, Caller, Json, Signed,
+        AuctionPath, AuthUser, Caller, Json,
         problem::{EdgeCode, Problem},
     },
     ports::Freshness,
     recordings::{
-        Asked,
-        handlers::{has, no_such_range, sent, tagged, wanted},
+        RangeRequest,
+        handlers::{etag_matches, file_response, range_not_satisfiable, requested_range, with_cache_headers},
     },
 };
 use auction::{
@@ -25,7 +25,7 @@ use auction::{
 };
 use axum::{
     body::Body,
-    extract::{Path, State as FromState},
+    extract::{Path, State},
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
@@ -33,16 +33,16 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
 
-const FOR_EVER_S: u64 = 31_536_000;
+const ONE_YEAR_S: u64 = 31_536_000;
 /// Cache policy of the cover redirect, whose target may change.
-const A_MINUTE: &str = "public, max-age=60";
+const COVER_CACHE: &str = "public, max-age=60";
 /// Cache policy of the WebP fallback for an AVIF file, which may appear within a second or never.
-const AN_HOUR: &str = "public, max-age=3600";
+const FALLBACK_CACHE: &str = "public, max-age=3600";
 
 /// An image or video of an item.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Good)]
-pub(crate) struct GoodBody {
+pub(crate) struct MediaBody {
     id: String,
     /// `picture` or `film`.
     kind: &'static str,
@@ -59,13 +59,13 @@ pub(crate) struct GoodBody {
     /// Base URL of the files: `AT/wWIDTH.webp`, and `AT/index.m3u8` for a video.
     at: String,
     #[serde(skip_serializing_if = "Option::is_none")]
-    shown: Option<ShownBody>,
+    shown: Option<MediaInfoBody>,
 }
 
 /// The metadata needed to display an image or video.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[schema(as = GoodShown)]
-pub(crate) struct ShownBody {
+pub(crate) struct MediaInfoBody {
     /// Width of the largest rendition. `h` is its height.
     w: u32,
     h: u32,
@@ -83,11 +83,11 @@ pub(crate) struct ShownBody {
 #[schema(as = Goods)]
 pub(crate) struct Gallery {
     /// In display order.
-    items: Vec<GoodBody>,
+    items: Vec<MediaBody>,
 }
 
 impl Gallery {
-    fn of(state: &State, auction: &Id, goods: &[Good], own: bool) -> Gallery {
+    fn of(state: &AppState, auction: &Id, goods: &[Good], own: bool) -> Gallery {
         let shared = state.ports.goods.as_ref().is_none_or(goods::Store::is_shared);
         let (map, me) = (state.routes.map(), state.ports.map.me());
         let items = goods
@@ -95,22 +95,22 @@ impl Gallery {
             .filter(|good| good.stage == Stage::Ready || own && good.stage != Stage::Gone)
             .map(|good| {
                 // Without a shared store, only the node that processed it has the files.
-                let away = |node: &&placement::Node| !shared && node.id != me && node.id.0 == good.node;
-                let node = map.nodes.values().find(away);
+                let is_remote_holder = |node: &&placement::Node| !shared && node.id != me && node.id.0 == good.node;
+                let node = map.nodes.values().find(is_remote_holder);
                 let host = match node {
                     Some(node) => node.http.as_str(),
                     None if shared => state.options.items_url.as_str(),
                     None => "",
                 };
                 let is_ready = good.stage == Stage::Ready;
-                GoodBody {
+                MediaBody {
                     id: String::from(&good.id),
                     kind: good.kind.word(),
                     name: good.name.clone(),
                     work: good.stage.word(),
                     done_ppm: good.done_ppm,
                     why: Some(good.said.clone()).filter(|why| !is_ready && !why.is_empty()),
-                    at: at(state, host, auction, &good.id),
+                    at: base_url(state, host, auction, &good.id),
                     shown: is_ready.then(|| serde_json::from_str(&good.said).ok()).flatten(),
                 }
             });
@@ -119,22 +119,23 @@ impl Gallery {
 }
 
 /// The base URL of an image's or video's files, signed if URLs expire.
-fn at(state: &State, host: &str, auction: &Id, good: &Id) -> String {
+fn base_url(state: &AppState, host: &str, auction: &Id, good: &Id) -> String {
     let plain = format!("{}/goods/{auction}/{good}", host.trim_end_matches('/'));
-    let span_ms = u64::from(state.options.items_sign_h) * 3_600_000;
-    if span_ms == 0 {
+    let period_ms = u64::from(state.options.items_sign_h) * 3_600_000;
+    if period_ms == 0 {
         return plain;
     }
     // Rounding keeps the URL stable for one period and valid for one to two.
-    let end_ms = (wall_ms() / span_ms + 2) * span_ms;
-    let seal = state
-        .seals
-        .seal(&sealed(auction.as_str(), good.as_str()), &format!("{end_ms:x}"));
-    format!("{plain}/until/{seal}")
+    let end_ms = (wall_ms() / period_ms + 2) * period_ms;
+    let signature = state.signer.sign(
+        &signing_purpose(auction.as_str(), good.as_str()),
+        &format!("{end_ms:x}"),
+    );
+    format!("{plain}/until/{signature}")
 }
 
 /// The purpose string that binds a signature to one image or video.
-fn sealed(auction: &str, good: &str) -> String {
+fn signing_purpose(auction: &str, good: &str) -> String {
     format!("goods {auction}/{good}")
 }
 
@@ -142,13 +143,13 @@ fn sealed(auction: &str, good: &str) -> String {
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/goods", operation_id = "goods", params(("id" = String, Path)),
     responses((status = 200, body = Gallery), (status = 404, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn list(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
     Caller(user): Caller,
 ) -> Result<axum::Json<Gallery>, Problem> {
-    let view = seen(&state, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
+    let view = read_visible(&state, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
     let own = user.is_some_and(|user| user.id == view.definition.seller);
-    let goods = worker::look(&state, &auction).await?;
+    let goods = worker::read_gallery(&state, &auction).await?;
     Ok(axum::Json(Gallery::of(&state, &auction, &goods, own)))
 }
 
@@ -156,29 +157,29 @@ pub(crate) async fn list(
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = GoodsOrder)]
-pub(crate) struct Arranged {
+pub(crate) struct ReorderRequest {
     /// The ids to put first, in order.
     #[schema(max_items = 24)]
     ids: Vec<String>,
 }
 
 /// Reorder an item's images and videos. For the seller.
-#[utoipa::path(put, path = "/api/v1/auctions/{id}/goods", operation_id = "goods_arrange", params(("id" = String, Path)), request_body = Arranged,
+#[utoipa::path(put, path = "/api/v1/auctions/{id}/goods", operation_id = "goods_arrange", params(("id" = String, Path)), request_body = ReorderRequest,
     responses((status = 200, body = Gallery), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 422, body = Problem)))]
 pub(crate) async fn arrange(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
-    Json(order): Json<Arranged>,
+    AuthUser(user): AuthUser,
+    Json(order): Json<ReorderRequest>,
 ) -> Result<axum::Json<Gallery>, Problem> {
     state.limit_command(&user)?;
     if order.ids.len() > auction::goods::GOODS_MAX {
-        return Err(Problem::reason(Reason::Invalid).because("ids: at most 24 of them"));
+        return Err(Problem::reason(Reason::Invalid).with_detail("ids: at most 24"));
     }
     // Malformed ids are ignored like unknown ones.
     let ids = order.ids.iter().filter_map(|id| Id::parse(id)).collect();
-    let goods = worker::ask(&state, &auction, user.actor(), Step::Arrange { ids }).await?;
+    let goods = worker::command(&state, &auction, user.actor(), Step::Arrange { ids }).await?;
     let goods = goods.map_err(Problem::reason)?;
     Ok(axum::Json(Gallery::of(&state, &auction, &goods, true)))
 }
@@ -186,32 +187,32 @@ pub(crate) async fn arrange(
 /// Delete an image or video. For the seller, moderators and operators.
 #[utoipa::path(delete, path = "/api/v1/auctions/{id}/goods/{good}", operation_id = "goods_drop", params(("id" = String, Path), ("good" = String, Path)),
     responses((status = 200, body = Gallery), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
-pub(crate) async fn drop_one(
-    FromState(state): FromState<Arc<State>>,
+pub(crate) async fn delete(
+    State(state): State<Arc<AppState>>,
     Path((auction, good)): Path<(String, String)>,
-    Signed(user): Signed,
+    AuthUser(user): AuthUser,
 ) -> Result<axum::Json<Gallery>, Problem> {
     state.limit_command(&user)?;
-    let none = || Problem::reason(Reason::NotFound);
+    let not_found = || Problem::reason(Reason::NotFound);
     let (auction, id) = (
-        Id::parse(&auction).ok_or_else(none)?,
-        Id::parse(&good).ok_or_else(none)?,
+        Id::parse(&auction).ok_or_else(not_found)?,
+        Id::parse(&good).ok_or_else(not_found)?,
     );
     let step = Step::Drop { id: id.clone() };
-    let goods = match worker::ask(&state, &auction, user.actor(), step).await? {
+    let goods = match worker::command(&state, &auction, user.actor(), step).await? {
         Err(Reason::NotFound) => {
-            let view = seen(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
+            let view = read_visible(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
             let staff = user.rights.has(Rights::OPERATOR) || user.rights.has(Rights::MODERATOR);
             if !staff && view.definition.seller != user.id {
                 return Err(Problem::reason(Reason::Auth));
             }
-            worker::strike(&state, &auction, &id).await?
+            worker::remove_from_manifest(&state, &auction, &id).await?
         }
-        told => told.map_err(Problem::reason)?,
+        result => result.map_err(Problem::reason)?,
     };
     // Without a shared store, the node that has the files deletes them on its next poll.
     if let Some(store) = &state.ports.goods {
-        worker::undo(store, &auction, &id).await;
+        worker::delete_files(store, &auction, &id).await;
     }
     Ok(axum::Json(Gallery::of(&state, &auction, &goods, true)))
 }
@@ -220,32 +221,32 @@ pub(crate) async fn drop_one(
 #[utoipa::path(get, path = "/goods/{id}/cover", operation_id = "goods_cover", params(("id" = String, Path)),
     responses((status = 302), (status = 204), (status = 404, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn cover(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     // Drafts have no public cover. Their seller uses the media list.
-    seen(&state, &auction, Freshness::AtLeast(0), None).await?;
-    let goods = worker::look(&state, &auction).await?;
+    read_visible(&state, &auction, Freshness::AtLeast(0), None).await?;
+    let goods = worker::read_gallery(&state, &auction).await?;
     let first = Gallery::of(&state, &auction, &goods, false).items.into_iter().next();
     let accepts = headers.get(header::ACCEPT).and_then(|accepts| accepts.to_str().ok());
     let kind = match accepts {
         Some(accepts) if accepts.contains("image/avif") => "avif",
         _ => "webp",
     };
-    let at = first.and_then(|good| Some(format!("{}/w{}.{kind}", good.at, smallest(&good.shown?)?)));
+    let at = first.and_then(|good| Some(format!("{}/w{}.{kind}", good.at, cover_width(&good.shown?)?)));
     let mut response = match at {
         Some(at) => (StatusCode::FOUND, [(header::LOCATION, at)]).into_response(),
         None => StatusCode::NO_CONTENT.into_response(),
     };
-    for (name, value) in [(header::CACHE_CONTROL, A_MINUTE), (header::VARY, "accept")] {
+    for (name, value) in [(header::CACHE_CONTROL, COVER_CACHE), (header::VARY, "accept")] {
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
     Ok(response)
 }
 
 /// The smallest width that is sharp enough for a card on a phone.
-fn smallest(shown: &ShownBody) -> Option<u32> {
+fn cover_width(shown: &MediaInfoBody) -> Option<u32> {
     let enough = shown.sizes.iter().copied().find(|width| *width >= 600);
     enough.or_else(|| shown.sizes.last().copied())
 }
@@ -256,14 +257,14 @@ fn smallest(shown: &ShownBody) -> Option<u32> {
     responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 416, body = Problem)))]
 pub(crate) async fn file(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Path((auction, good, name)): Path<(String, String, String)>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     if state.options.items_sign_h > 0 {
-        return Err(Problem::reason(Reason::Auth).because("this address has no seal"));
+        return Err(Problem::reason(Reason::Auth).with_detail("this URL must be signed"));
     }
-    send(&state, &auction, &good, &name, &headers, FOR_EVER_S).await
+    send(&state, &auction, &good, &name, &headers, ONE_YEAR_S).await
 }
 
 /// Get a file of an image or video through a signed, expiring URL.
@@ -271,16 +272,16 @@ pub(crate) async fn file(
     params(("id" = String, Path), ("good" = String, Path), ("seal" = String, Path), ("file" = String, Path)),
     responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), (status = 403, body = Problem), (status = 404, body = Problem),
         (status = 416, body = Problem)))]
-pub(crate) async fn sealed_file(
-    FromState(state): FromState<Arc<State>>,
-    Path((auction, good, seal, name)): Path<(String, String, String, String)>,
+pub(crate) async fn signed_file(
+    State(state): State<Arc<AppState>>,
+    Path((auction, good, signature, name)): Path<(String, String, String, String)>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let opened = state.seals.open(&sealed(&auction, &good), &seal);
-    let end_ms = opened.and_then(|opened| u64::from_str_radix(opened.text, 16).ok());
+    let verified = state.signer.verify(&signing_purpose(&auction, &good), &signature);
+    let end_ms = verified.and_then(|verified| u64::from_str_radix(verified.text, 16).ok());
     let left_s = end_ms.map_or(0, |end_ms| end_ms.saturating_sub(wall_ms()) / 1_000);
     if left_s == 0 {
-        return Err(Problem::reason(Reason::Auth).because("this address has ended, or was never ours"));
+        return Err(Problem::reason(Reason::Auth).with_detail("this URL has expired or has an invalid signature"));
     }
     send(&state, &auction, &good, &name, &headers, left_s).await
 }
@@ -288,32 +289,32 @@ pub(crate) async fn sealed_file(
 /// Serves a file or a byte range, cacheable for `max_age_s`. AVIF is encoded later, if at all, so a missing AVIF file
 /// falls back to WebP for an hour. Browsers that accept AVIF also accept WebP and sniff the format.
 async fn send(
-    state: &State,
+    state: &AppState,
     auction: &str,
     good: &str,
     name: &str,
     headers: &HeaderMap,
-    keep_s: u64,
+    max_age_s: u64,
 ) -> Result<Response, Problem> {
-    let keep = format!("public, max-age={keep_s}, immutable");
-    let sent = send_one(state, auction, good, name, headers, &keep).await;
+    let cache_control = format!("public, max-age={max_age_s}, immutable");
+    let sent = send_one(state, auction, good, name, headers, &cache_control).await;
     match (sent, name.strip_suffix(".avif")) {
         (Err(problem), Some(stem)) if problem.status == StatusCode::NOT_FOUND.as_u16() => {
-            send_one(state, auction, good, &format!("{stem}.webp"), headers, AN_HOUR).await
+            send_one(state, auction, good, &format!("{stem}.webp"), headers, FALLBACK_CACHE).await
         }
         (sent, _) => sent,
     }
 }
 
 async fn send_one(
-    state: &State,
+    state: &AppState,
     auction: &str,
     good: &str,
     name: &str,
     headers: &HeaderMap,
-    keep: &str,
+    cache_control: &str,
 ) -> Result<Response, Problem> {
-    let none = || Problem::reason(Reason::NotFound).because("no such file");
+    let not_found = || Problem::reason(Reason::NotFound).with_detail("no such file");
     let is_name = |name: &str| {
         name.len() <= 40
             && name
@@ -326,33 +327,40 @@ async fn send_one(
         // The metadata stored next to the files is private.
         || matches!(goods::kind(name), "application/octet-stream" | "application/json")
     {
-        return Err(none());
+        return Err(not_found());
     }
-    let away = |why: object_store::Error| {
-        tracing::warn!(%why, "a picture or film can't be read");
-        Problem::edge(EdgeCode::Unavailable).because("the store gives no answer")
+    let unavailable = |why: object_store::Error| {
+        tracing::warn!(%why, "failed to read an item media file");
+        Problem::edge(EdgeCode::Unavailable).with_detail("the media store is unavailable")
     };
-    let store = state.ports.goods.as_ref().ok_or_else(none)?;
+    let store = state.ports.goods.as_ref().ok_or_else(not_found)?;
     let size = store
         .size(auction, good, name)
         .await
-        .map_err(away)?
+        .map_err(unavailable)?
         .filter(|size| *size > 0);
-    let size = size.ok_or_else(none)?;
+    let size = size.ok_or_else(not_found)?;
     let etag = format!("{good}.{name}");
     // Check existence first, so that a deleted file is never revalidated.
-    if has(headers, &etag) {
-        return Ok(tagged(StatusCode::NOT_MODIFIED.into_response(), &etag, keep));
+    if etag_matches(headers, &etag) {
+        return Ok(with_cache_headers(
+            StatusCode::NOT_MODIFIED.into_response(),
+            &etag,
+            cache_control,
+        ));
     }
-    let (range, part) = match wanted(headers, &etag, size) {
-        Asked::Whole => (0..size, false),
-        Asked::Part(part) => (part, true),
-        Asked::None => return Ok(no_such_range(size)),
+    let (range, part) = match requested_range(headers, &etag, size) {
+        RangeRequest::Whole => (0..size, false),
+        RangeRequest::Part(part) => (part, true),
+        RangeRequest::Unsatisfiable => return Ok(range_not_satisfiable(size)),
     };
-    let bytes = store.read(auction, good, name, range.clone()).await.map_err(away)?;
-    Ok(tagged(
-        sent(Body::from_stream(bytes), goods::kind(name), size, range, part),
+    let bytes = store
+        .read(auction, good, name, range.clone())
+        .await
+        .map_err(unavailable)?;
+    Ok(with_cache_headers(
+        file_response(Body::from_stream(bytes), goods::kind(name), size, range, part),
         &etag,
-        keep,
+        cache_control,
     ))
 }

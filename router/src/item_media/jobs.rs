@@ -6,9 +6,9 @@
 use super::worker;
 use crate::{
     auctions::queries::query,
-    edge::State,
+    edge::AppState,
     http::{
-        Signed,
+        AuthUser,
         problem::{EdgeCode, Problem},
     },
     search::{self, handlers::PageQuery},
@@ -18,7 +18,7 @@ use auction::{
     goods::{self, Job, Sought, Step},
 };
 use axum::{
-    extract::{Path, Query, State as FromState, rejection::QueryRejection},
+    extract::{Path, Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
 use futures_util::future::join_all;
@@ -79,24 +79,24 @@ pub(crate) struct JobPage {
     responses((status = 200, body = JobPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 503, body = Problem)))]
 pub(crate) async fn list(
-    FromState(state): FromState<Arc<State>>,
-    Signed(user): Signed,
-    wish: Result<Query<PageQuery>, QueryRejection>,
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
+    params: Result<Query<PageQuery>, QueryRejection>,
 ) -> Result<axum::Json<JobPage>, Problem> {
-    let wish = query(wish)?;
+    let params = query(params)?;
     state.limit_command(&user)?;
-    if !user.oversees() {
-        return Err(Problem::reason(Reason::Auth).because("for operators and auditors"));
+    if !user.can_audit() {
+        return Err(Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role"));
     }
-    let limit = wish.limit.map_or(50, |limit| limit as usize).clamp(1, PAGE_MAX);
-    let after = search::handlers::after(wish.cursor.as_deref())?;
-    let sought = Sought::Behind(after.and_then(|(since_ms, id)| Some((since_ms, Id::parse(&id)?))));
+    let limit = params.limit.map_or(50, |limit| limit as usize).clamp(1, PAGE_MAX);
+    let after = search::handlers::after(params.cursor.as_deref())?;
+    let filter = Sought::Behind(after.and_then(|(since_ms, id)| Some((since_ms, Id::parse(&id)?))));
     let (map, shards) = (state.routes.map(), &state.ports.shards);
-    let told = join_all(map.nodes.keys().map(|node| shards.jobs(*node, &sought, limit))).await;
-    if told.iter().all(Result::is_err) {
-        return Err(Problem::edge(EdgeCode::Unavailable).because("no node gives an answer right now"));
+    let result = join_all(map.nodes.keys().map(|node| shards.jobs(*node, &filter, limit))).await;
+    if result.iter().all(Result::is_err) {
+        return Err(Problem::edge(EdgeCode::Unavailable).with_detail("no node is reachable"));
     }
-    let jobs = goods::first(told.into_iter().flatten().flatten().collect(), limit);
+    let jobs = goods::first(result.into_iter().flatten().flatten().collect(), limit);
     let last = jobs.last().filter(|_| jobs.len() == limit).map(|job| job.good.place());
     let next = last.map(|(since_ms, id)| search::handlers::cursor(since_ms, id.as_str()));
     let items = jobs.into_iter().map(JobBody::from).collect();
@@ -108,23 +108,23 @@ pub(crate) async fn list(
 #[utoipa::path(post, path = "/api/v1/admin/work/{id}/{good}/retry", params(("id" = String, Path), ("good" = String, Path)),
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem)))]
 pub(crate) async fn retry(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Path((auction, good)): Path<(String, String)>,
-    Signed(user): Signed,
+    AuthUser(user): AuthUser,
 ) -> Result<StatusCode, Problem> {
     state.limit_command(&user)?;
     if !user.rights.has(Rights::OPERATOR) {
-        return Err(Problem::reason(Reason::Auth).because("for operators"));
+        return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
     }
-    let none = || Problem::edge(EdgeCode::NoWork);
-    let auction = Id::parse(&auction).ok_or_else(none)?;
-    let id = Id::parse(&good).ok_or_else(none)?;
-    let told = worker::ask(&state, &auction, user.actor(), Step::Again { id: id.clone() }).await?;
-    told.map_err(|reason| match reason {
-        Reason::NotFound => none(),
+    let not_found = || Problem::edge(EdgeCode::NoWork);
+    let auction = Id::parse(&auction).ok_or_else(not_found)?;
+    let id = Id::parse(&good).ok_or_else(not_found)?;
+    let result = worker::command(&state, &auction, user.actor(), Step::Again { id: id.clone() }).await?;
+    result.map_err(|reason| match reason {
+        Reason::NotFound => not_found(),
         Reason::Stale => Problem::edge(EdgeCode::NotGivenUp),
         reason => Problem::reason(reason),
     })?;
-    state.deed(&user, &format!("retry {id} of {auction}"), None);
+    state.audit(&user, &format!("retry {id} of {auction}"), None);
     Ok(StatusCode::NO_CONTENT)
 }

@@ -12,7 +12,7 @@
 //! store is unreachable no job is claimed and failures do not count as attempts, so an outage of any length loses
 //! nothing.
 
-use crate::{auth::wall_ms, edge::State, http::problem::Problem, metrics};
+use crate::{auth::wall_ms, edge::AppState, http::problem::Problem, metrics};
 use auction::{
     Actor, AuctionId, Id, Reason, Rights,
     goods::{Ask, Good, Job, Kind, Shown, Sought, Stage, Step},
@@ -33,23 +33,23 @@ use tokio::{sync::Semaphore, time};
 
 /// How long a job stays claimed without a heartbeat.
 pub(crate) const LEASE: Duration = Duration::from_secs(15);
-const WORD: Duration = Duration::from_secs(2);
-const LOOK: Duration = Duration::from_secs(3);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
 /// After this delay any node may claim a job, because the store may be unreachable from the shard's leader alone.
-const LATE_MS: u64 = 60_000;
+const OVERDUE_MS: u64 = 60_000;
 /// Age at which an abandoned upload is deleted.
-const STALE_MS: u64 = 24 * 3_600_000;
-const SWEEP: Duration = Duration::from_secs(3_600);
+const UPLOAD_TTL_MS: u64 = 24 * 3_600_000;
+const SWEEP_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Timeout for saving the gallery manifest.
-const WRITTEN: Duration = Duration::from_secs(3);
+const MANIFEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// One video at a time per node, because a transcode takes more than a core.
-static FILMS: Semaphore = Semaphore::const_new(1);
+static TRANSCODE_PERMITS: Semaphore = Semaphore::const_new(1);
 /// Location of the gallery manifest among an auction's files. It outlives the shard's own copy.
-const LIST: (&str, &str) = ("gallery", "list.json");
+const MANIFEST: (&str, &str) = ("gallery", "list.json");
 
 /// An entry of the gallery manifest. This is a stored format.
 #[derive(Serialize, Deserialize)]
-struct Kept {
+struct ManifestEntry {
     id: String,
     film: bool,
     name: String,
@@ -58,146 +58,150 @@ struct Kept {
 }
 
 /// Applies a media command at the shard's leader and saves the resulting manifest.
-pub(crate) async fn ask(state: &State, auction: &AuctionId, actor: Actor, step: Step) -> Result<Shown, Problem> {
+pub(crate) async fn command(state: &AppState, auction: &AuctionId, actor: Actor, step: Step) -> Result<Shown, Problem> {
     let (shard, shards) = (state.routes.shard_of(auction), &state.ports.shards);
-    let ask = Ask {
+    let request = Ask {
         auction: auction.clone(),
         actor,
         // The leader sets the time.
         now_ms: 0,
         step,
     };
-    let told = state.routes.at_leader(shard, |node| {
-        let ask = Some(ask.clone());
-        async move { shards.goods(node, shard, auction, ask).await }
+    let response = state.routes.at_leader(shard, |node| {
+        let request = Some(request.clone());
+        async move { shards.goods(node, shard, auction, request).await }
     });
-    let shown = told.await?;
-    if let (Ok(goods), Some(store)) = (&shown, &state.ports.goods) {
-        write_down(store, auction, goods).await;
+    let result = response.await?;
+    if let (Ok(goods), Some(store)) = (&result, &state.ports.goods) {
+        save_manifest(store, auction, goods).await;
     }
-    Ok(shown)
+    Ok(result)
 }
 
 /// Reads an auction's media from a replica, or from the manifest if the shard no longer has it.
-pub(crate) async fn look(state: &State, auction: &AuctionId) -> Result<Arc<Vec<Good>>, Problem> {
+pub(crate) async fn read_gallery(state: &AppState, auction: &AuctionId) -> Result<Arc<Vec<Good>>, Problem> {
     let (shard, shards) = (state.routes.shard_of(auction), &state.ports.shards);
-    let told = state
+    let response = state
         .routes
         .nearest(shard, |node| shards.goods(node, shard, auction, None));
-    match told.await? {
+    match response.await? {
         Ok(goods) => Ok(goods),
-        Err(Reason::NotFound) => Ok(Arc::new(written_down(state, auction).await.unwrap_or_default())),
+        Err(Reason::NotFound) => Ok(Arc::new(load_manifest(state, auction).await.unwrap_or_default())),
         Err(reason) => Err(Problem::reason(reason)),
     }
 }
 
-async fn write_down(store: &Store, auction: &AuctionId, goods: &[Good]) {
+async fn save_manifest(store: &Store, auction: &AuctionId, goods: &[Good]) {
     let ready = goods.iter().filter(|good| good.stage == Stage::Ready);
-    let kept = ready.map(|good| Kept {
+    let entries = ready.map(|good| ManifestEntry {
         id: String::from(&good.id),
         film: good.kind == Kind::Film,
         name: good.name.clone(),
         node: good.node,
         said: good.said.clone(),
     });
-    let text = serde_json::to_vec(&kept.collect::<Vec<_>>()).unwrap_or_default();
-    let put = store.put(auction.as_str(), LIST.0, LIST.1, Bytes::from(text));
-    if !matches!(time::timeout(WRITTEN, put).await, Ok(Ok(()))) {
-        tracing::warn!(%auction, "what an auction shows wasn't written down beside it");
+    let text = serde_json::to_vec(&entries.collect::<Vec<_>>()).unwrap_or_default();
+    let put = store.put(auction.as_str(), MANIFEST.0, MANIFEST.1, Bytes::from(text));
+    if !matches!(time::timeout(MANIFEST_TIMEOUT, put).await, Ok(Ok(()))) {
+        tracing::warn!(%auction, "failed to save the gallery manifest");
     }
 }
 
-async fn written_down(state: &State, auction: &AuctionId) -> Option<Vec<Good>> {
+async fn load_manifest(state: &AppState, auction: &AuctionId) -> Option<Vec<Good>> {
     use futures_util::TryStreamExt as _;
     let (store, auction) = (state.ports.goods.as_ref()?, auction.as_str());
-    let size = store.size(auction, LIST.0, LIST.1).await.ok()??;
-    let text = store.read(auction, LIST.0, LIST.1, 0..size.max(1)).await.ok()?;
+    let size = store.size(auction, MANIFEST.0, MANIFEST.1).await.ok()??;
+    let text = store.read(auction, MANIFEST.0, MANIFEST.1, 0..size.max(1)).await.ok()?;
     let text: Vec<Bytes> = text.try_collect().await.ok()?;
-    let kept: Vec<Kept> = serde_json::from_slice(&text.concat()).ok()?;
-    let good = |kept: Kept| {
+    let entries: Vec<ManifestEntry> = serde_json::from_slice(&text.concat()).ok()?;
+    let good = |entry: ManifestEntry| {
         Some(Good {
-            id: Id::parse(&kept.id)?,
-            kind: if kept.film { Kind::Film } else { Kind::Picture },
-            name: kept.name,
+            id: Id::parse(&entry.id)?,
+            kind: if entry.film { Kind::Film } else { Kind::Picture },
+            name: entry.name,
             stage: Stage::Ready,
-            node: kept.node,
+            node: entry.node,
             until_ms: 0,
             tries: 0,
             done_ppm: 1_000_000,
-            said: kept.said,
+            said: entry.said,
         })
     };
-    Some(kept.into_iter().filter_map(good).collect())
+    Some(entries.into_iter().filter_map(good).collect())
 }
 
 /// The actor for commands that a node issues itself.
-pub(crate) fn system() -> Option<Actor> {
+pub(crate) fn system_actor() -> Option<Actor> {
     let rights = Rights::SYSTEM;
     Id::parse("system").map(|id| Actor { id, rights })
 }
 
 /// Reports on a job. Returns the rejection if this node has lost the lease. An unreachable leader is ignored, because
 /// the lease outlasts an election.
-async fn say(state: &State, auction: &AuctionId, step: Step) -> Option<Reason> {
-    ask(state, auction, system()?, step).await.ok()?.err()
+async fn report(state: &AppState, auction: &AuctionId, step: Step) -> Option<Reason> {
+    command(state, auction, system_actor()?, step).await.ok()?.err()
 }
 
 /// Deletes the files of removed media and returns whether that succeeded. Never call it for a job that another node
 /// took over, because its files have the same names.
-pub(crate) async fn undo(store: &Store, auction: &AuctionId, good: &Id) -> bool {
+pub(crate) async fn delete_files(store: &Store, auction: &AuctionId, good: &Id) -> bool {
     let deleted = store.drop(auction.as_str(), good.as_str()).await;
     if let Err(why) = &deleted {
-        tracing::warn!(%auction, %good, %why, "files that nobody wants any more are still there");
+        tracing::warn!(%auction, %good, %why, "failed to delete the files of removed media");
     }
     deleted.is_ok()
 }
 
 /// Removes an entry from the manifest of an auction whose shard no longer has it. Returns the remaining entries.
-pub(crate) async fn strike(state: &State, auction: &AuctionId, good: &Id) -> Result<Arc<Vec<Good>>, Problem> {
-    let mut goods = written_down(state, auction).await.unwrap_or_default();
+pub(crate) async fn remove_from_manifest(
+    state: &AppState,
+    auction: &AuctionId,
+    good: &Id,
+) -> Result<Arc<Vec<Good>>, Problem> {
+    let mut goods = load_manifest(state, auction).await.unwrap_or_default();
     let at = goods.iter().position(|one| one.id == *good);
     goods.remove(at.ok_or_else(|| Problem::reason(Reason::NotFound))?);
     if let Some(store) = &state.ports.goods {
-        write_down(store, auction, &goods).await;
+        save_manifest(store, auction, &goods).await;
     }
     Ok(Arc::new(goods))
 }
 
 /// Runs a job that this node has claimed, in the background.
-pub(crate) fn begin(state: &Arc<State>, auction: AuctionId, good: Id, kind: Kind) {
+pub(crate) fn spawn_job(state: &Arc<AppState>, auction: AuctionId, good: Id, kind: Kind) {
     let state = state.clone();
     tokio::spawn(async move {
         let Some(store) = state.ports.goods.clone() else { return };
         let (node, done) = (state.ports.map.me().0, AtomicU32::new(0));
         let lease = async {
             loop {
-                time::sleep(WORD).await;
+                time::sleep(HEARTBEAT_INTERVAL).await;
                 let step = Step::Go {
                     id: good.clone(),
                     node,
                     for_ms: LEASE.as_millis() as u64,
                     done_ppm: done.load(Ordering::Relaxed),
                 };
-                if let Some(why) = say(&state, &auction, step).await {
+                if let Some(why) = report(&state, &auction, step).await {
                     return why;
                 }
             }
         };
-        let made = tokio::select! {
-            made = make(&store, &auction, &good, kind, &done) => made,
+        let result = tokio::select! {
+            result = process(&store, &auction, &good, kind, &done) => result,
             why = lease => {
-                tracing::info!(%auction, %good, why = why.code(), "somebody else makes it, or nobody wants it");
+                tracing::info!(%auction, %good, why = why.code(), "lost the lease of a media job");
                 if why == Reason::NotFound {
-                    undo(&store, &auction, &good).await;
+                    delete_files(&store, &auction, &good).await;
                 }
                 return;
             }
         };
-        finish(&state, &store, &auction, good, made).await;
+        finish(&state, &store, &auction, good, result).await;
     });
 }
 
-async fn make(
+async fn process(
     store: &Store,
     auction: &AuctionId,
     good: &Id,
@@ -209,37 +213,43 @@ async fn make(
         Kind::Film => goods::Kind::Film,
     };
     // The semaphore is never closed.
-    let _turn = match kind {
-        goods::Kind::Film => FILMS.acquire().await.ok(),
+    let _permit = match kind {
+        goods::Kind::Film => TRANSCODE_PERMITS.acquire().await.ok(),
         goods::Kind::Picture => None,
     };
-    let tell = |ppm| done.store(ppm, Ordering::Relaxed);
-    goods::work(store, good.as_str(), auction.as_str(), kind, tell).await
+    let on_progress = |ppm| done.store(ppm, Ordering::Relaxed);
+    goods::work(store, good.as_str(), auction.as_str(), kind, on_progress).await
 }
 
-async fn finish(state: &Arc<State>, store: &Store, auction: &AuctionId, id: Id, made: Result<goods::Shown, Failed>) {
+async fn finish(
+    state: &Arc<AppState>,
+    store: &Store,
+    auction: &AuctionId,
+    id: Id,
+    outcome: Result<goods::Shown, Failed>,
+) {
     let node = state.ports.map.me().0;
-    let is_ours = made.as_ref().is_err_and(|failed| !failed.for_good);
-    let is_away = is_ours && store.answers().await.is_err();
-    let (step, is_over) = match made {
-        Err(_) if is_away => {
-            metrics::good("put_off");
+    let is_transient = outcome.as_ref().is_err_and(|failed| !failed.for_good);
+    let is_store_down = is_transient && store.answers().await.is_err();
+    let (step, is_final) = match outcome {
+        Err(_) if is_store_down => {
+            metrics::media_job("put_off");
             (Step::PutOff { id: id.clone(), node }, false)
         }
-        Ok(shown) => {
-            metrics::good("ready");
-            let said = serde_json::to_string(&shown).unwrap_or_default();
+        Ok(result) => {
+            metrics::media_job("ready");
+            let info_json = serde_json::to_string(&result).unwrap_or_default();
             (
                 Step::Ready {
                     id: id.clone(),
                     node,
-                    said,
+                    said: info_json,
                 },
                 true,
             )
         }
         Err(Failed { why, for_good }) => {
-            metrics::good(if for_good { "refused" } else { "failed" });
+            metrics::media_job(if for_good { "refused" } else { "failed" });
             (
                 Step::Fail {
                     id: id.clone(),
@@ -252,27 +262,27 @@ async fn finish(state: &Arc<State>, store: &Store, auction: &AuctionId, id: Id, 
         }
     };
     // Retry through an election, until the leader responds or the lease expires.
-    let said = async {
-        let actor = system()?;
+    let reported = async {
+        let actor = system_actor()?;
         loop {
-            match ask(state, auction, actor.clone(), step.clone()).await {
-                Ok(told) => return Some(told),
-                Err(_) => time::sleep(WORD).await,
+            match command(state, auction, actor.clone(), step.clone()).await {
+                Ok(response) => return Some(response),
+                Err(_) => time::sleep(HEARTBEAT_INTERVAL).await,
             }
         }
     };
-    let told = time::timeout(LEASE, said).await.ok().flatten();
-    if matches!(told, Some(Err(Reason::NotFound))) {
-        undo(store, auction, &id).await;
+    let response = time::timeout(LEASE, reported).await.ok().flatten();
+    if matches!(response, Some(Err(Reason::NotFound))) {
+        delete_files(store, auction, &id).await;
     }
-    if is_over && matches!(told, Some(Ok(_) | Err(Reason::NotFound))) {
+    if is_final && matches!(response, Some(Ok(_) | Err(Reason::NotFound))) {
         let _ = store.spent(id.as_str()).await;
     }
 }
 
 /// Deletes the files and upload of removed media, and then lets the shard drop its entry.
-async fn clear(state: &State, store: &Store, auction: &AuctionId, id: Id) {
-    if !undo(store, auction, &id).await || store.end(id.as_str()).await.is_err() {
+async fn purge(state: &AppState, store: &Store, auction: &AuctionId, id: Id) {
+    if !delete_files(store, auction, &id).await || store.end(id.as_str()).await.is_err() {
         return;
     }
     let step = Step::Fail {
@@ -281,34 +291,34 @@ async fn clear(state: &State, store: &Store, auction: &AuctionId, id: Id) {
         why: String::new(),
         for_good: true,
     };
-    say(state, auction, step).await;
+    report(state, auction, step).await;
 }
 
 /// Lists unclaimed jobs. Without a shared store, a job for this node may be in a shard that it does not replicate, so
 /// every other node is queried once for the shards that it leads. A leaderless shard is picked up by a later poll.
-async fn undone(state: &State, store: &Store) -> Vec<Job> {
-    let mut undone = state.ports.shards.undone();
+async fn unclaimed_jobs(state: &AppState, store: &Store) -> Vec<Job> {
+    let mut jobs = state.ports.shards.pending_jobs();
     let (map, me) = (state.routes.map(), state.ports.map.me());
     let is_here = |shard: ShardId| map.replica_on(shard, me).is_some();
     if store.is_shared() || (1..=map.shards).map(ShardId).all(is_here) {
-        return undone;
+        return jobs;
     }
-    let (sought, shards) = (Sought::FreeAt(me.0), &state.ports.shards);
+    let (filter, shards) = (Sought::FreeAt(me.0), &state.ports.shards);
     let others = map.nodes.keys().filter(|node| **node != me);
-    let told = join_all(others.map(|node| shards.jobs(*node, &sought, state.options.jobs_max))).await;
-    let told = told.into_iter().flatten().flatten();
-    undone.extend(told.filter(|job| !is_here(map.shard_of(job.auction.as_str()))));
-    undone
+    let response = join_all(others.map(|node| shards.jobs(*node, &filter, state.options.jobs_max))).await;
+    let response = response.into_iter().flatten().flatten();
+    jobs.extend(response.filter(|job| !is_here(map.shard_of(job.auction.as_str()))));
+    jobs
 }
 
 /// Whether a job may still need this upload.
-async fn is_wanted(state: &State, store: &Store, upload: &str) -> object_store::Result<bool> {
+async fn is_wanted(state: &AppState, store: &Store, upload: &str) -> object_store::Result<bool> {
     let head = store.head(upload).await?;
     let Some(auction) = head.and_then(|head| Id::parse(&head.auction)) else {
         return Ok(false);
     };
     // If the shard is unreachable, keep the upload until the next sweep.
-    let Ok(goods) = look(state, &auction).await else {
+    let Ok(goods) = read_gallery(state, &auction).await else {
         return Ok(true);
     };
     let mut goods = goods.iter();
@@ -316,8 +326,8 @@ async fn is_wanted(state: &State, store: &Store, upload: &str) -> object_store::
 }
 
 /// Deletes abandoned uploads.
-async fn sweep(state: &State, store: &Store) -> object_store::Result<()> {
-    for upload in store.stale(wall_ms().saturating_sub(STALE_MS)).await? {
+async fn sweep(state: &AppState, store: &Store) -> object_store::Result<()> {
+    for upload in store.stale(wall_ms().saturating_sub(UPLOAD_TTL_MS)).await? {
         if !is_wanted(state, store, &upload).await? {
             store.end(&upload).await?;
         }
@@ -327,32 +337,32 @@ async fn sweep(state: &State, store: &Store) -> object_store::Result<()> {
 
 /// Whether this node should claim a job. With a shared store that is the shard's leader, or any node once the job is
 /// overdue.
-fn is_ours(good: &Good, me: NodeId, shared: bool, leader: Option<NodeId>, now_ms: u64) -> bool {
-    let is_late = good.until_ms.saturating_add(LATE_MS) < now_ms;
+fn should_claim(good: &Good, me: NodeId, shared: bool, leader: Option<NodeId>, now_ms: u64) -> bool {
+    let is_overdue = good.until_ms.saturating_add(OVERDUE_MS) < now_ms;
     if shared {
-        is_late || leader == Some(me)
+        is_overdue || leader == Some(me)
     } else {
         good.node == me.0
     }
 }
 
 /// Polls for jobs until the edge is dropped.
-pub(crate) async fn run(state: Weak<State>) {
+pub(crate) async fn run(state: Weak<AppState>) {
     let mut swept = time::Instant::now();
     loop {
-        time::sleep(LOOK).await;
+        time::sleep(POLL_INTERVAL).await;
         let Some(state) = state.upgrade() else { return };
         let Some(store) = state.ports.goods.clone() else { return };
         let me = state.ports.map.me();
-        let mut jobs = undone(&state, &store).await;
+        let mut jobs = unclaimed_jobs(&state, &store).await;
         if !jobs.is_empty() && store.answers().await.is_err() {
             jobs.clear();
         }
         for Job { auction, good, .. } in jobs {
             let leader = state.ports.shards.leader(state.routes.shard_of(&auction));
-            let ours = is_ours(&good, me, store.is_shared(), leader, wall_ms());
+            let ours = should_claim(&good, me, store.is_shared(), leader, wall_ms());
             if ours && good.stage == Stage::Gone {
-                clear(&state, &store, &auction, good.id).await;
+                purge(&state, &store, &auction, good.id).await;
                 continue;
             }
             let step = Step::Take {
@@ -361,17 +371,17 @@ pub(crate) async fn run(state: Weak<State>) {
                 for_ms: LEASE.as_millis() as u64,
             };
             if ours
-                && let Some(actor) = system()
-                && matches!(ask(&state, &auction, actor, step).await, Ok(Ok(_)))
+                && let Some(actor) = system_actor()
+                && matches!(command(&state, &auction, actor, step).await, Ok(Ok(_)))
             {
-                tracing::info!(%auction, good = %good.id, tries = good.tries, "goes on with what was left lying");
-                begin(&state, auction, good.id, good.kind);
+                tracing::info!(%auction, good = %good.id, tries = good.tries, "taking over a media job");
+                spawn_job(&state, auction, good.id, good.kind);
             }
         }
-        if swept.elapsed() >= SWEEP {
+        if swept.elapsed() >= SWEEP_INTERVAL {
             swept = time::Instant::now();
             if let Err(why) = sweep(&state, &store).await {
-                tracing::warn!(%why, "old uploads weren't looked at");
+                tracing::warn!(%why, "failed to sweep abandoned uploads");
             }
         }
     }
@@ -383,7 +393,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_leader_leaves_lying_is_taken_on_by_anybody() {
+    fn any_node_claims_an_overdue_job() {
         let free_since = 5_000;
         let good = Good {
             id: Id::parse("photo").unwrap(),
@@ -397,19 +407,19 @@ mod tests {
             said: String::new(),
         };
         // shared store | leader | unclaimed for (ms) | nodes that claim it
-        for (shared, leader, lies_ms, who) in [
+        for (shared, leader, idle_ms, who) in [
             (true, Some(2), 0, &[2][..]),
-            (true, Some(2), LATE_MS, &[2]),
-            (true, Some(2), LATE_MS + 1, &[1, 2, 3]),
-            (true, None, LATE_MS, &[]),
-            (true, None, LATE_MS + 1, &[1, 2, 3]),
+            (true, Some(2), OVERDUE_MS, &[2]),
+            (true, Some(2), OVERDUE_MS + 1, &[1, 2, 3]),
+            (true, None, OVERDUE_MS, &[]),
+            (true, None, OVERDUE_MS + 1, &[1, 2, 3]),
             (false, Some(2), 0, &[3]),
-            (false, Some(2), LATE_MS + 1, &[3]),
+            (false, Some(2), OVERDUE_MS + 1, &[3]),
         ] {
             let leader = leader.map(NodeId);
-            let goes_on = |node: &u64| is_ours(&good, NodeId(*node), shared, leader, free_since + lies_ms);
-            let told: Vec<u64> = [1, 2, 3].into_iter().filter(goes_on).collect();
-            assert_eq!(told, who, "shared: {shared}, {leader:?} leads, after {lies_ms} ms");
+            let claims = |node: &u64| should_claim(&good, NodeId(*node), shared, leader, free_since + idle_ms);
+            let response: Vec<u64> = [1, 2, 3].into_iter().filter(claims).collect();
+            assert_eq!(response, who, "shared: {shared}, {leader:?} leads, after {idle_ms} ms");
         }
     }
 }

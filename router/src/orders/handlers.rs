@@ -4,14 +4,14 @@
 //! order then rejects the payment, or never learns of it, the authorization is released.
 
 use super::{
-    payments::{Owed, Unpaid},
-    settlement::{self, clear},
+    payments::{AuthorizeRequest, PaymentError},
+    settlement::{self, settle_payment},
 };
 use crate::{
     auth::User,
-    edge::State,
+    edge::AppState,
     http::{
-        AuctionPath, Json, Signed,
+        AuctionPath, AuthUser, Json,
         problem::{EdgeCode, Problem},
     },
     push,
@@ -20,7 +20,7 @@ use auction::{
     AuctionId, Id, Reason,
     order::{Ask, DUE_MS, Order, Stage, Step},
 };
-use axum::extract::State as FromState;
+use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -69,8 +69,8 @@ impl OrderBody {
 }
 
 /// Reads an order. Returns `not_sold` to users who are not a party to it.
-pub(crate) async fn look(state: &Arc<State>, auction: &AuctionId, user: &User) -> Result<Arc<Order>, Problem> {
-    let order = deal(state, auction, None).await?;
+pub(crate) async fn read_order(state: &Arc<AppState>, auction: &AuctionId, user: &User) -> Result<Arc<Order>, Problem> {
+    let order = order_command(state, auction, None).await?;
     if order.concerns(&user.actor()) {
         Ok(order)
     } else {
@@ -78,8 +78,12 @@ pub(crate) async fn look(state: &Arc<State>, auction: &AuctionId, user: &User) -
     }
 }
 
-async fn deal(state: &Arc<State>, auction: &AuctionId, ask: Option<Ask>) -> Result<Arc<Order>, Problem> {
-    settlement::deal(state, auction, ask)
+async fn order_command(
+    state: &Arc<AppState>,
+    auction: &AuctionId,
+    command: Option<Ask>,
+) -> Result<Arc<Order>, Problem> {
+    settlement::order_command(state, auction, command)
         .await?
         .map_err(|reason| match reason {
             Reason::NotFound => Problem::edge(EdgeCode::NotSold),
@@ -91,11 +95,11 @@ async fn deal(state: &Arc<State>, auction: &AuctionId, ask: Option<Ask>) -> Resu
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)),
     responses((status = 200, body = OrderBody), (status = 401, body = Problem), (status = 404, body = Problem)))]
 pub(crate) async fn order(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
+    AuthUser(user): AuthUser,
 ) -> Result<axum::Json<OrderBody>, Problem> {
-    let order = look(&state, &auction, &user).await?;
+    let order = read_order(&state, &auction, &user).await?;
     Ok(axum::Json(OrderBody::of(&auction, &order, &user)))
 }
 
@@ -103,7 +107,7 @@ pub(crate) async fn order(
 #[derive(Deserialize, ToSchema)]
 #[serde(tag = "step", rename_all = "snake_case", deny_unknown_fields)]
 #[schema(as = OrderStep)]
-pub(crate) enum Wanted {
+pub(crate) enum OrderActionRequest {
     /// The buyer pays. The amount is held until the seller delivers.
     Pay {
         /// The payment method, as the provider's page names it.
@@ -128,72 +132,76 @@ pub(crate) enum Wanted {
 }
 
 /// Advance an order: pay, decline, offer, settle or refund.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)), request_body = Wanted,
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)), request_body = OrderActionRequest,
     responses((status = 200, body = OrderBody), (status = 401, body = Problem), (status = 402, body = Problem),
         (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
-pub(crate) async fn step(
-    FromState(state): FromState<Arc<State>>,
+pub(crate) async fn advance(
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
-    Json(wanted): Json<Wanted>,
+    AuthUser(user): AuthUser,
+    Json(request): Json<OrderActionRequest>,
 ) -> Result<axum::Json<OrderBody>, Problem> {
     state.limit_command(&user)?;
-    let before = look(&state, &auction, &user).await?;
-    if matches!(wanted, Wanted::Pay { .. }) && is_paid(&before, &user) {
+    let before = read_order(&state, &auction, &user).await?;
+    if matches!(request, OrderActionRequest::Pay { .. }) && is_paid(&before, &user) {
         return Ok(axum::Json(OrderBody::of(&auction, &before, &user)));
     }
-    let ask = |step: &Step| Ask {
+    let command = |step: &Step| Ask {
         auction: auction.clone(),
         actor: user.actor(),
         // The leader sets the time.
         now_ms: 0,
         step: step.clone(),
     };
-    let step = match &wanted {
-        Wanted::Pay { method } => pay(&state, &auction, &user, &before, method).await?,
-        Wanted::Decline {} => Step::Decline,
-        Wanted::Due { hours } => Step::Due {
+    let step = match &request {
+        OrderActionRequest::Pay { method } => authorize_payment(&state, &auction, &user, &before, method).await?,
+        OrderActionRequest::Decline {} => Step::Decline,
+        OrderActionRequest::Due { hours } => Step::Due {
             for_ms: u64::from(*hours) * DUE_MS.start(),
         },
-        Wanted::Offer {} if before.next.is_empty() => {
-            return Err(Problem::reason(Reason::WrongPhase).because("nobody is next"));
+        OrderActionRequest::Offer {} if before.next.is_empty() => {
+            return Err(Problem::reason(Reason::WrongPhase).with_detail("there is no next bidder"));
         }
-        Wanted::Offer {} => {
+        OrderActionRequest::Offer {} => {
             // Refund the previous buyer before the next one can pay.
-            let ended = deal(&state, &auction, Some(ask(&Step::End))).await?;
-            clear(&state, &auction, &ended).await.map_err(unpaid)?;
+            let ended = order_command(&state, &auction, Some(command(&Step::End))).await?;
+            settle_payment(&state, &auction, &ended)
+                .await
+                .map_err(payment_problem)?;
             Step::Offer
         }
-        Wanted::End {} => Step::End,
-        Wanted::Settle {} => Step::Settle,
-        Wanted::Release {} => Step::Release,
+        OrderActionRequest::End {} => Step::End,
+        OrderActionRequest::Settle {} => Step::Settle,
+        OrderActionRequest::Release {} => Step::Release,
     };
-    let order = match deal(&state, &auction, Some(ask(&step))).await {
+    let order = match order_command(&state, &auction, Some(command(&step))).await {
         Err(problem) if problem.status == 409 || problem.status == 403 => {
-            let Some(now) = done(&state, &auction, &user, &before, &step).await? else {
+            let Some(now) = already_applied(&state, &auction, &user, &before, &step).await? else {
                 return Err(problem);
             };
             now
         }
-        told => told?,
+        result => result?,
     };
     match step {
         Step::Offer => push::offered(&state, &auction, &order),
-        _ => clear(&state, &auction, &order).await.map_err(unpaid)?,
+        _ => settle_payment(&state, &auction, &order)
+            .await
+            .map_err(payment_problem)?,
     }
     Ok(axum::Json(OrderBody::of(&auction, &order, &user)))
 }
 
 /// After a rejection, returns the order if the same step had already succeeded (a double click or a lost response).
 /// Otherwise releases the authorization that was made for it.
-async fn done(
-    state: &Arc<State>,
+async fn already_applied(
+    state: &Arc<AppState>,
     auction: &AuctionId,
     user: &User,
     before: &Order,
     step: &Step,
 ) -> Result<Option<Arc<Order>>, Problem> {
-    let now = match look(state, auction, user).await {
+    let now = match read_order(state, auction, user).await {
         Err(problem) if problem.status == 404 => None,
         // Do not release anything while the order's state is unknown.
         now => Some(now?),
@@ -207,7 +215,7 @@ async fn done(
     if let (Step::Pay { hold, .. }, None) = (step, &now)
         && let Err(why) = state.ports.payments.release(hold).await
     {
-        tracing::error!(%auction, %why, "a hold that no order wants could not be released");
+        tracing::error!(%auction, %why, "failed to release an unused payment authorization");
     }
     Ok(now)
 }
@@ -218,8 +226,8 @@ fn is_paid(order: &Order, user: &User) -> bool {
 }
 
 /// Authorizes the payment with the provider.
-async fn pay(
-    state: &Arc<State>,
+async fn authorize_payment(
+    state: &Arc<AppState>,
     auction: &AuctionId,
     user: &User,
     order: &Order,
@@ -232,7 +240,7 @@ async fn pay(
         return Err(Problem::reason(Reason::Auth));
     }
     let key = settlement::key(auction, order);
-    let owed = Owed {
+    let authorization = AuthorizeRequest {
         auction,
         buyer: &user.id,
         amount: order.amount,
@@ -240,17 +248,22 @@ async fn pay(
         key: &key,
         method,
     };
-    let hold = state.ports.payments.hold(&owed).await.map_err(unpaid)?;
+    let hold = state
+        .ports
+        .payments
+        .hold(&authorization)
+        .await
+        .map_err(payment_problem)?;
     Ok(Step::Pay {
         offer: order.offer,
         hold,
     })
 }
 
-fn unpaid(why: Unpaid) -> Problem {
+fn payment_problem(why: PaymentError) -> Problem {
     match why {
-        Unpaid::Declined => Problem::edge(EdgeCode::Declined),
-        Unpaid::Unavailable => Problem {
+        PaymentError::Declined => Problem::edge(EdgeCode::Declined),
+        PaymentError::Unavailable => Problem {
             retry_after_s: Some(1),
             ..Problem::edge(EdgeCode::Unavailable)
         },

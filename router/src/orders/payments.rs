@@ -9,7 +9,7 @@ use auction::{AuctionId, Currency, Id, Money};
 
 /// A request to authorize a payment.
 #[derive(Clone, Debug)]
-pub struct Owed<'a> {
+pub struct AuthorizeRequest<'a> {
     /// The auction.
     pub auction: &'a AuctionId,
     /// The buyer.
@@ -26,12 +26,12 @@ pub struct Owed<'a> {
 
 /// Why a provider call failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unpaid {
+pub enum PaymentError {
     /// The payment was declined.
     #[error("declined")]
     Declined,
     /// The outcome is unknown, and the call should be retried.
-    #[error("the provider gives no answer")]
+    #[error("the payment provider is unavailable")]
     Unavailable,
 }
 
@@ -39,13 +39,13 @@ pub enum Unpaid {
 #[async_trait]
 pub trait Payments: Send + Sync + 'static {
     /// Authorizes the amount and returns the provider's reference to the hold.
-    async fn hold(&self, owed: &Owed<'_>) -> Result<String, Unpaid>;
+    async fn hold(&self, owed: &AuthorizeRequest<'_>) -> Result<String, PaymentError>;
     /// Pays a hold out to the seller. Idempotent.
-    async fn settle(&self, hold: &str) -> Result<(), Unpaid>;
+    async fn settle(&self, hold: &str) -> Result<(), PaymentError>;
     /// Releases a hold to the buyer. Idempotent.
-    async fn release(&self, hold: &str) -> Result<(), Unpaid>;
+    async fn release(&self, hold: &str) -> Result<(), PaymentError>;
     /// Releases the hold made under `key`, if any. For offers that ended unpaid, whose order may have missed a hold.
-    async fn void(&self, key: &str) -> Result<(), Unpaid>;
+    async fn void(&self, key: &str) -> Result<(), PaymentError>;
 }
 
 /// No provider: buyer and seller arrange payment themselves.
@@ -54,16 +54,16 @@ pub struct Direct;
 
 #[async_trait]
 impl Payments for Direct {
-    async fn hold(&self, _owed: &Owed<'_>) -> Result<String, Unpaid> {
+    async fn hold(&self, _owed: &AuthorizeRequest<'_>) -> Result<String, PaymentError> {
         Ok(String::new())
     }
-    async fn settle(&self, _hold: &str) -> Result<(), Unpaid> {
+    async fn settle(&self, _hold: &str) -> Result<(), PaymentError> {
         Ok(())
     }
-    async fn release(&self, _hold: &str) -> Result<(), Unpaid> {
+    async fn release(&self, _hold: &str) -> Result<(), PaymentError> {
         Ok(())
     }
-    async fn void(&self, _key: &str) -> Result<(), Unpaid> {
+    async fn void(&self, _key: &str) -> Result<(), PaymentError> {
         Ok(())
     }
 }
@@ -74,20 +74,20 @@ pub struct Fake;
 
 #[async_trait]
 impl Payments for Fake {
-    async fn hold(&self, owed: &Owed<'_>) -> Result<String, Unpaid> {
+    async fn hold(&self, owed: &AuthorizeRequest<'_>) -> Result<String, PaymentError> {
         if owed.method == "declined" {
-            return Err(Unpaid::Declined);
+            return Err(PaymentError::Declined);
         }
-        tracing::info!(auction = %owed.auction, amount = owed.amount, "a hold that is none: payments.provider is fake");
+        tracing::info!(auction = %owed.auction, amount = owed.amount, "simulated a payment: payments.provider is fake");
         Ok(format!("fake-{}", owed.key))
     }
-    async fn settle(&self, _hold: &str) -> Result<(), Unpaid> {
+    async fn settle(&self, _hold: &str) -> Result<(), PaymentError> {
         Ok(())
     }
-    async fn release(&self, _hold: &str) -> Result<(), Unpaid> {
+    async fn release(&self, _hold: &str) -> Result<(), PaymentError> {
         Ok(())
     }
-    async fn void(&self, _key: &str) -> Result<(), Unpaid> {
+    async fn void(&self, _key: &str) -> Result<(), PaymentError> {
         Ok(())
     }
 }

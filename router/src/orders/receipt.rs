@@ -6,26 +6,26 @@
 use crate::{
     auctions::queries::query,
     dto::EventBody,
-    edge::State,
+    edge::AppState,
     http::{
         AuctionPath,
         problem::{EdgeCode, Problem},
     },
     recordings::{
-        Clip, Part, Piece, Recording,
-        cache::{Told, told},
+        Clip, Part, Recording, Segment,
+        cache::{AuctionRecordings, load},
         handlers::{SALE, codecs, hls_plays, length_ms, path},
-        label, sold,
+        metadata_box, sold,
     },
 };
 use auction::{AuctionId, EventKind};
-use axum::extract::{Query, State as FromState, rejection::QueryRejection};
+use axum::extract::{Query, State, rejection::QueryRejection};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};
 
 /// Bids shown on a receipt.
-const BIDS: usize = 10;
+const MAX_BIDS: usize = 10;
 
 /// A segment file of a clip.
 #[derive(Serialize, ToSchema)]
@@ -104,15 +104,15 @@ pub(crate) struct ReceiptQuery {
 
 impl SaleBody {
     /// `None` if the auction did not sell.
-    pub(crate) fn of(auction: &AuctionId, told: &Told) -> Option<SaleBody> {
-        let close = told.tail.iter().rev().find(|event| sold(event))?;
-        let bids = told
+    pub(crate) fn of(auction: &AuctionId, loaded: &AuctionRecordings) -> Option<SaleBody> {
+        let close = loaded.tail.iter().rev().find(|event| sold(event))?;
+        let bids = loaded
             .tail
             .iter()
             .filter(|event| matches!(event.kind, EventKind::Bid { .. }));
-        let mut bids: Vec<EventBody> = bids.rev().take(BIDS).map(|event| (&**event).into()).collect();
+        let mut bids: Vec<EventBody> = bids.rev().take(MAX_BIDS).map(|event| (&**event).into()).collect();
         bids.reverse();
-        let definition = &told.view.definition;
+        let definition = &loaded.view.definition;
         Some(SaleBody {
             auction: auction.into(),
             title: definition.title.clone(),
@@ -126,31 +126,31 @@ impl SaleBody {
     }
 
     /// The sale as MP4 metadata for the clip.
-    pub(crate) fn label(&self) -> Option<Part> {
+    pub(crate) fn metadata_box(&self) -> Option<Part> {
         let facts = serde_json::to_string(self).ok()?;
-        Some(label(&self.title, &facts))
+        Some(metadata_box(&self.title, &facts))
     }
 }
 
-fn clip_body(auction: &AuctionId, (one, clip): (&Recording, Clip<'_>)) -> ClipBody {
-    let start_us = clip.pieces.first().map_or(clip.moment_us, |piece| piece.start_us);
-    let part = |piece: &&Piece| PartBody {
-        name: piece.name.clone(),
-        bytes: piece.bytes,
-        sha256: piece.sha256.clone(),
+fn clip_body(auction: &AuctionId, (recording, clip): (&Recording, Clip<'_>)) -> ClipBody {
+    let start_us = clip.pieces.first().map_or(clip.moment_us, |segment| segment.start_us);
+    let part = |segment: &&Segment| PartBody {
+        name: segment.name.clone(),
+        bytes: segment.bytes,
+        sha256: segment.sha256.clone(),
     };
     ClipBody {
-        stream: one.stream.clone(),
-        node: one.node,
-        playlist: path(auction, &one.stream, "sale.m3u8"),
-        hls: hls_plays(one, &clip.pieces),
-        file: path(auction, &one.stream, SALE),
+        stream: recording.stream.clone(),
+        node: recording.node,
+        playlist: path(auction, &recording.stream, "sale.m3u8"),
+        hls: hls_plays(recording, &clip.pieces),
+        file: path(auction, &recording.stream, SALE),
         sold_at_ms: clip.moment_us / 1_000,
         moment_ms: clip.moment_us.saturating_sub(start_us) / 1_000,
         duration_ms: length_ms(&clip.pieces),
         whole: clip.whole,
-        lossy: clip.pieces.iter().any(|piece| piece.lossy),
-        codecs: codecs(one, &clip.pieces),
+        lossy: clip.pieces.iter().any(|segment| segment.lossy),
+        codecs: codecs(recording, &clip.pieces),
         parts: clip.pieces.iter().map(part).collect(),
     }
 }
@@ -159,16 +159,16 @@ fn clip_body(auction: &AuctionId, (one, clip): (&Recording, Clip<'_>)) -> ClipBo
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/receipt", params(("id" = String, Path), ReceiptQuery),
     responses((status = 200, body = ReceiptBody), (status = 404, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn receipt(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    wish: Result<Query<ReceiptQuery>, QueryRejection>,
+    params: Result<Query<ReceiptQuery>, QueryRejection>,
 ) -> Result<axum::Json<ReceiptBody>, Problem> {
-    let at_least = query(wish)?.at_least.unwrap_or(0);
-    let told = told(&state, &auction, at_least).await?;
-    let sale = SaleBody::of(&auction, &told).ok_or_else(|| Problem::edge(EdgeCode::NotSold))?;
+    let at_least = query(params)?.at_least.unwrap_or(0);
+    let loaded = load(&state, &auction, at_least).await?;
+    let sale = SaleBody::of(&auction, &loaded).ok_or_else(|| Problem::edge(EdgeCode::NotSold))?;
     Ok(axum::Json(ReceiptBody {
         sale,
-        clip: told.clip().map(|clip| clip_body(&auction, clip)),
+        clip: loaded.clip().map(|clip| clip_body(&auction, clip)),
         shared: state.ports.recordings.shared(),
     }))
 }

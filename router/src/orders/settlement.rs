@@ -5,8 +5,8 @@
 //! its shard until the provider confirms, and the shard's leader keeps retrying. Concurrent attempts are harmless,
 //! because provider calls are idempotent.
 
-use super::payments::Unpaid;
-use crate::{edge::State, item_media::worker::system, routing::GiveUp};
+use super::payments::PaymentError;
+use crate::{edge::AppState, item_media::worker::system_actor, routing::RouteError};
 use auction::{
     AuctionId,
     order::{Ask, Order, Ordered, Stage, Step},
@@ -18,8 +18,8 @@ use std::{
 };
 use tokio::time;
 
-const TOGETHER: usize = 16;
-const PATIENCE: Duration = Duration::from_secs(10);
+const BATCH_SIZE: usize = 16;
+const PROVIDER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The idempotency key of the current offer's authorization.
 pub(crate) fn key(auction: &AuctionId, order: &Order) -> String {
@@ -27,60 +27,69 @@ pub(crate) fn key(auction: &AuctionId, order: &Order) -> String {
 }
 
 /// Applies the command, if any, at the shard's leader and returns the order.
-pub(crate) async fn deal(state: &State, auction: &AuctionId, ask: Option<Ask>) -> Result<Ordered, GiveUp> {
+pub(crate) async fn order_command(
+    state: &AppState,
+    auction: &AuctionId,
+    command: Option<Ask>,
+) -> Result<Ordered, RouteError> {
     let (shard, shards) = (state.routes.shard_of(auction), &state.ports.shards);
-    let told = |node| shards.deal(node, shard, auction, ask.clone());
-    state.routes.at_leader(shard, told).await
+    let request = |node| shards.order_command(node, shard, auction, command.clone());
+    state.routes.at_leader(shard, request).await
 }
 
 /// Pays out or refunds an ended offer, and marks the order as cleared.
-pub(crate) async fn clear(state: &State, auction: &AuctionId, order: &Order) -> Result<(), Unpaid> {
+pub(crate) async fn settle_payment(state: &AppState, auction: &AuctionId, order: &Order) -> Result<(), PaymentError> {
     let (payments, key) = (&state.ports.payments, key(auction, order));
-    let moved = match order.stage {
+    let call = match order.stage {
         Stage::Settled => payments.settle(&order.hold),
         // There may be a hold that the order never recorded.
         Stage::Free if order.hold.is_empty() => payments.void(&key),
         Stage::Free => payments.release(&order.hold),
         Stage::Open | Stage::Held => return Ok(()),
     };
-    time::timeout(PATIENCE, moved)
+    time::timeout(PROVIDER_TIMEOUT, call)
         .await
-        .map_err(|_| Unpaid::Unavailable)??;
-    if let Some(actor) = system().filter(|_| order.uncleared) {
-        let ask = Ask {
+        .map_err(|_| PaymentError::Unavailable)??;
+    if let Some(actor) = system_actor().filter(|_| order.uncleared) {
+        let command = Ask {
             auction: auction.clone(),
             actor,
             now_ms: 0,
             step: Step::Clear { offer: order.offer },
         };
         // If this fails, the retry loop calls the provider again.
-        let _ = deal(state, auction, Some(ask)).await;
+        let _ = order_command(state, auction, Some(command)).await;
     }
     Ok(())
 }
 
 /// Retries uncleared orders until the edge is dropped.
-pub(crate) async fn run(state: Weak<State>) {
+pub(crate) async fn run(state: Weak<AppState>) {
     while let Some(state) = state.upgrade() {
         let mut waiting = 0;
-        for some in state.ports.shards.uncleared().chunks(TOGETHER) {
-            let told = join_all(some.iter().map(|(auction, order)| clear(&state, auction, order))).await;
-            for ((auction, _), told) in some.iter().zip(told) {
-                if let Err(why) = told {
-                    tracing::warn!(%auction, %why, "an order's money hasn't moved: asked for again");
+        for batch in state.ports.shards.uncleared().chunks(BATCH_SIZE) {
+            let results = join_all(
+                batch
+                    .iter()
+                    .map(|(auction, order)| settle_payment(&state, auction, order)),
+            )
+            .await;
+            for ((auction, _), result) in batch.iter().zip(results) {
+                if let Err(why) = result {
+                    tracing::warn!(%auction, %why, "payout or refund failed; will retry");
                     waiting += 1;
                 }
             }
         }
         state.uncleared.store(waiting, Ordering::Relaxed);
-        let rest = Duration::from_millis(state.options.clearing_ms);
+        let interval = Duration::from_millis(state.options.clearing_ms);
         drop(state);
-        time::sleep(rest).await;
+        time::sleep(interval).await;
     }
 }
 
 /// A warning for operators while payouts or refunds are pending.
-pub(crate) fn ails(state: &State) -> Option<String> {
+pub(crate) fn warning(state: &AppState) -> Option<String> {
     let waiting = state.uncleared.load(Ordering::Relaxed);
-    (waiting > 0).then(|| format!("payouts and refunds that wait for the payment provider: {waiting}"))
+    (waiting > 0).then(|| format!("payouts and refunds waiting for the payment provider: {waiting}"))
 }

@@ -3,9 +3,9 @@
 use crate::{
     accounts::profile,
     auth::login,
-    edge::State,
+    edge::AppState,
     http::{
-        Json, Signed,
+        AuthUser, Json,
         problem::{EdgeCode, Problem},
     },
 };
@@ -13,7 +13,7 @@ use auction::{
     Reason,
     people::{Push, Wish},
 };
-use axum::{extract::State as FromState, http::StatusCode};
+use axum::{extract::State, http::StatusCode};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -29,8 +29,11 @@ pub(crate) struct KeyBody {
 /// Get the key for push subscriptions. Returns 404 if push is disabled.
 #[utoipa::path(get, path = "/api/v1/push", operation_id = "push_key",
     responses((status = 200, body = KeyBody), (status = 404, body = Problem)))]
-pub(crate) async fn key(FromState(state): FromState<Arc<State>>) -> Result<axum::Json<KeyBody>, Problem> {
-    let key = state.post.key().ok_or_else(|| Problem::edge(EdgeCode::NoSuchPath))?;
+pub(crate) async fn key(State(state): State<Arc<AppState>>) -> Result<axum::Json<KeyBody>, Problem> {
+    let key = state
+        .push_sender
+        .key()
+        .ok_or_else(|| Problem::edge(EdgeCode::NoSuchPath))?;
     Ok(axum::Json(KeyBody { key }))
 }
 
@@ -53,7 +56,7 @@ pub(crate) struct Subscription {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = PushWish)]
-pub(crate) struct Wished {
+pub(crate) struct SubscribeRequest {
     /// The session's refresh token, which identifies the browser. It is not consumed.
     key: String,
     /// `null` unsubscribes.
@@ -61,29 +64,29 @@ pub(crate) struct Wished {
 }
 
 /// Subscribe this session to push notifications about the caller's auctions, until it logs out.
-#[utoipa::path(put, path = "/api/v1/me/push", operation_id = "push", request_body = Wished,
+#[utoipa::path(put, path = "/api/v1/me/push", operation_id = "push", request_body = SubscribeRequest,
     responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 422, body = Problem)))]
-pub(crate) async fn hear(
-    FromState(state): FromState<Arc<State>>,
-    Signed(user): Signed,
-    Json(wish): Json<Wished>,
+pub(crate) async fn subscribe(
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
+    Json(request): Json<SubscribeRequest>,
 ) -> Result<StatusCode, Problem> {
-    let held = login::handlers::opened(&state, &wish.key)?;
-    if held.person != user.id {
+    let refresh_token = login::handlers::parse_refresh_token(&state, &request.key)?;
+    if refresh_token.person != user.id {
         return Err(Problem::edge(EdgeCode::SessionEnded));
     }
-    let to = wish.to.map(|to| Push {
+    let to = request.to.map(|to| Push {
         endpoint: to.endpoint,
         key: to.p256dh,
         auth: to.auth,
         ours: to.server_key,
     });
-    if to.as_ref().is_some_and(|to| !state.post.takes(to)) {
-        let why = "to: no subscription with our key at a push service that this cluster uses";
-        return Err(Problem::reason(Reason::Invalid).because(why));
+    if to.as_ref().is_some_and(|to| !state.push_sender.accepts(to)) {
+        let why = "to: must be a subscription with this cluster's key at an allowed push service";
+        return Err(Problem::reason(Reason::Invalid).with_detail(why));
     }
-    let session = held.session;
-    profile::ask(&state, &user, Wish::Push { session, to }).await?;
+    let session = refresh_token.session;
+    profile::own_account_command(&state, &user, Wish::Push { session, to }).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -16,16 +16,16 @@ pub(crate) mod handlers;
 mod sender;
 mod triggers;
 
-pub(crate) use sender::Post;
+pub(crate) use sender::PushSender;
 
-use crate::{auth::wall_ms, edge::State, metrics, ports::Freshness};
+use crate::{auth::wall_ms, edge::AppState, metrics, ports::Freshness};
 use auction::{
     AuctionId, AuctionView, Id, Money, Phase,
     order::Order,
     people::{Lot, Person, Push, Wish},
 };
 use futures_util::{StreamExt, future::join_all, stream};
-use sender::Posted;
+use sender::SendOutcome;
 use std::{
     collections::{BTreeMap, HashMap},
     sync::{Arc, Weak},
@@ -36,26 +36,26 @@ use tokio::{
     time,
 };
 use tokio_stream::wrappers::ReceiverStream;
-use triggers::{Kind, Seen};
+use triggers::{NotificationKind, PollState};
 
 /// Maximum polling interval for an auction that has not started. Its start time may change.
-const LATER_MS: u64 = 30_000;
+const IDLE_POLL_MS: u64 = 30_000;
 /// On the first poll of an auction, only users who joined it this recently are notified of being outbid.
-const NEW_MS: u64 = 30_000;
+const RECENT_MS: u64 = 30_000;
 /// Only this many of a user's newest auctions are polled.
-const LOTS: usize = 50;
-const READS: usize = 8;
+const MAX_AUCTIONS_PER_USER: usize = 50;
+const MAX_CONCURRENT_READS: usize = 8;
 /// Recent events scanned for earlier leading bidders.
-const EVENTS: usize = 500;
+const MAX_EVENTS: usize = 500;
 /// Notifications beyond this are dropped.
-const WAITING_MAX: usize = 4_096;
-const POSTS: usize = 16;
-const TRIES: u32 = 4;
+const QUEUE_CAPACITY: usize = 4_096;
+const MAX_CONCURRENT_SENDS: usize = 16;
+const MAX_ATTEMPTS: u32 = 4;
 /// Limits concurrent offer notifications. Further ones are dropped.
-static OFFERS: Semaphore = Semaphore::const_new(256);
+static OFFER_PERMITS: Semaphore = Semaphore::const_new(256);
 
 /// A notification for one browser.
-struct Word {
+struct Notification {
     person: Id,
     session: Id,
     to: Push,
@@ -63,87 +63,94 @@ struct Word {
 }
 
 /// An auction's last polled state, and the Unix time in milliseconds of its next poll.
-struct Known {
-    seen: Seen,
+struct TrackedAuction {
+    polled: PollState,
     next: u64,
 }
 
 /// Polls and notifies until the edge is dropped.
-pub(crate) async fn run(state: Weak<State>, pause: Duration) {
-    let (queue, waiting) = mpsc::channel(WAITING_MAX);
-    let posting = state.clone();
+pub(crate) async fn run(state: Weak<AppState>, interval: Duration) {
+    let (queue, receiver) = mpsc::channel(QUEUE_CAPACITY);
+    let sender_state = state.clone();
     tokio::spawn(async move {
-        let deliver = |word| deliver(&posting, word);
-        ReceiverStream::new(waiting).for_each_concurrent(POSTS, deliver).await;
+        let deliver = |notification| deliver(&sender_state, notification);
+        ReceiverStream::new(receiver)
+            .for_each_concurrent(MAX_CONCURRENT_SENDS, deliver)
+            .await;
     });
-    let mut known = HashMap::new();
+    let mut tracked = HashMap::new();
     loop {
-        time::sleep(pause).await;
+        time::sleep(interval).await;
         let Some(state) = state.upgrade() else { return };
-        let people = state.ports.shards.listening();
-        look(&state, &people, &mut known, &queue).await;
+        let people = state.ports.shards.push_subscribers();
+        poll(&state, &people, &mut tracked, &queue).await;
     }
 }
 
 /// Polls the subscribers' auctions that are due.
-async fn look(
-    state: &Arc<State>,
+async fn poll(
+    state: &Arc<AppState>,
     people: &[Arc<Person>],
-    known: &mut HashMap<AuctionId, Known>,
-    queue: &mpsc::Sender<Word>,
+    tracked: &mut HashMap<AuctionId, TrackedAuction>,
+    queue: &mpsc::Sender<Notification>,
 ) {
-    let mut tied: BTreeMap<&AuctionId, Vec<(&Person, Lot)>> = BTreeMap::new();
+    let mut subscribers: BTreeMap<&AuctionId, Vec<(&Person, Lot)>> = BTreeMap::new();
     for person in people {
         let mut lots: Vec<_> = person.lots.iter().collect();
         lots.sort_by_key(|(_, lot)| std::cmp::Reverse(lot.since_ms));
-        for (auction, lot) in lots.into_iter().take(LOTS) {
-            tied.entry(auction).or_default().push((person, *lot));
+        for (auction, lot) in lots.into_iter().take(MAX_AUCTIONS_PER_USER) {
+            subscribers.entry(auction).or_default().push((person, *lot));
         }
     }
-    known.retain(|auction, _| tied.contains_key(auction));
+    tracked.retain(|auction, _| subscribers.contains_key(auction));
     let now = wall_ms();
-    let mut looks = Vec::new();
-    for auction in tied.keys().copied() {
-        if known.get(auction).is_some_and(|known| known.next > now) {
+    let mut polls = Vec::new();
+    for auction in subscribers.keys().copied() {
+        if tracked.get(auction).is_some_and(|tracked| tracked.next > now) {
             continue;
         }
         let (state, auction) = (state.clone(), auction.clone());
-        let before = known.get(&auction).map(|known| known.seen.clone());
-        looks.push(async move {
+        let before = tracked.get(&auction).map(|tracked| tracked.polled.clone());
+        polls.push(async move {
             let (view, led) = read(&state, &auction, before.as_ref()).await?;
             Some((view, led, before))
         });
     }
-    let looked: Vec<_> = stream::iter(looks).buffer_unordered(READS).collect().await;
-    for (view, led, before) in looked.into_iter().flatten() {
-        let seen = Seen::of(&view, now);
+    let results: Vec<_> = stream::iter(polls)
+        .buffer_unordered(MAX_CONCURRENT_READS)
+        .collect()
+        .await;
+    for (view, led, before) in results.into_iter().flatten() {
+        let polled = PollState::of(&view, now);
         let is_first = before.is_none();
-        let before = before.unwrap_or_else(|| seen.at_first());
-        for (person, lot) in tied.get(&view.id).into_iter().flatten() {
-            let is_old = is_first && lot.since_ms + NEW_MS < now;
+        let before = before.unwrap_or_else(|| polled.at_first());
+        for (person, lot) in subscribers.get(&view.id).into_iter().flatten() {
+            let is_old = is_first && lot.since_ms + RECENT_MS < now;
             let led = if is_old { &[] } else { led.as_slice() };
-            if let Some(kind) = triggers::news((&before, &seen), led, (&person.id, lot.ties), &view.definition.seller) {
-                tell(queue, person, &view, kind);
+            if let Some(kind) =
+                triggers::notification_for((&before, &polled), led, (&person.id, lot.ties), &view.definition.seller)
+            {
+                enqueue(queue, person, &view, kind);
             }
         }
         let next = match view.phase {
             Phase::Closed(_) => u64::MAX,
-            Phase::Draft | Phase::Scheduled => now + triggers::wait(&view, now).min(LATER_MS),
+            Phase::Draft | Phase::Scheduled => now + triggers::wait(&view, now).min(IDLE_POLL_MS),
             _ => now,
         };
-        known.insert(view.id, Known { seen, next });
+        tracked.insert(view.id, TrackedAuction { polled, next });
     }
 }
 
 /// Reads an auction and its leading bidders since the previous poll. `None` if it is unreadable.
-async fn read(state: &State, auction: &AuctionId, before: Option<&Seen>) -> Option<(AuctionView, Vec<Id>)> {
-    let since = before.map_or(0, |seen| seen.seq);
+async fn read(state: &AppState, auction: &AuctionId, before: Option<&PollState>) -> Option<(AuctionView, Vec<Id>)> {
+    let since = before.map_or(0, |polled| polled.seq);
     let view = state.routes.read(auction, Freshness::AtLeast(since)).await.ok()?;
-    let from = since.max(view.seq.saturating_sub(EVENTS as u64));
-    let events = state.routes.events(auction, from, EVENTS, view.seq).await.ok()?;
+    let from = since.max(view.seq.saturating_sub(MAX_EVENTS as u64));
+    let events = state.routes.events(auction, from, MAX_EVENTS, view.seq).await.ok()?;
     let meanwhile = events.iter().filter_map(|event| event.leader.clone());
     let mut led: Vec<Id> = before
-        .and_then(|seen| seen.leader.clone())
+        .and_then(|polled| polled.leader.clone())
         .into_iter()
         .chain(meanwhile)
         .collect();
@@ -151,75 +158,82 @@ async fn read(state: &State, auction: &AuctionId, before: Option<&Seen>) -> Opti
     Some((view, led))
 }
 
-fn tell(queue: &mpsc::Sender<Word>, person: &Person, view: &AuctionView, kind: Kind) {
-    for word in words(person, view, kind, view.price) {
-        if queue.try_send(word).is_err() {
+fn enqueue(queue: &mpsc::Sender<Notification>, person: &Person, view: &AuctionView, kind: NotificationKind) {
+    for notification in notifications(person, view, kind, view.price) {
+        if queue.try_send(notification).is_err() {
             metrics::push("full");
         }
     }
 }
 
 /// Builds one notification per subscribed session.
-fn words(person: &Person, view: &AuctionView, kind: Kind, price: Money) -> Vec<Word> {
+fn notifications(person: &Person, view: &AuctionView, kind: NotificationKind, price: Money) -> Vec<Notification> {
     let definition = &view.definition;
     let text = serde_json::json!({
-        "kind": kind.word(),
+        "kind": kind.name(),
         "auction": view.id.as_str(),
         "title": definition.title,
         "price": price,
         "currency": definition.terms.currency.as_str(),
     });
     let text: Arc<[u8]> = text.to_string().into_bytes().into();
-    let listening = person.sessions.iter();
-    let listening = listening.filter_map(|(session, at)| Some((session.clone(), at.push.clone()?)));
-    let words = listening.map(|(session, to)| Word {
+    let subscribed = person.sessions.iter();
+    let subscribed = subscribed.filter_map(|(session, at)| Some((session.clone(), at.push.clone()?)));
+    let notifications = subscribed.map(|(session, to)| Notification {
         person: person.id.clone(),
         session,
         to,
         text: text.clone(),
     });
-    words.collect()
+    notifications.collect()
 }
 
 /// Notifies the next bidder of a second-chance offer, in the background.
-pub(crate) fn offered(state: &Arc<State>, auction: &AuctionId, order: &Arc<Order>) {
-    let Ok(place) = OFFERS.try_acquire() else {
+pub(crate) fn offered(state: &Arc<AppState>, auction: &AuctionId, order: &Arc<Order>) {
+    let Ok(permit) = OFFER_PERMITS.try_acquire() else {
         return metrics::push("full");
     };
     let (state, auction, order) = (Arc::downgrade(state), auction.clone(), order.clone());
     tokio::spawn(async move {
-        let words = offer(&state, &auction, &order).await.unwrap_or_default();
-        join_all(words.into_iter().map(|word| deliver(&state, word))).await;
-        drop(place);
+        let notifications = offer_notifications(&state, &auction, &order).await.unwrap_or_default();
+        join_all(
+            notifications
+                .into_iter()
+                .map(|notification| deliver(&state, notification)),
+        )
+        .await;
+        drop(permit);
     });
 }
 
 /// `None` if the bidder has no account or a read fails.
-async fn offer(state: &Weak<State>, auction: &AuctionId, order: &Order) -> Option<Vec<Word>> {
+async fn offer_notifications(state: &Weak<AppState>, auction: &AuctionId, order: &Order) -> Option<Vec<Notification>> {
     let state = state.upgrade()?;
-    let person = state.person(&order.to, Wish::Look).await.ok()?;
+    let person = state.account_command(&order.to, Wish::Look).await.ok()?;
     let view = state.routes.read(auction, Freshness::AtLeast(0)).await.ok()?;
-    Some(words(&person, &view, Kind::Offered, order.amount))
+    Some(notifications(&person, &view, NotificationKind::Offered, order.amount))
 }
 
 /// Sends a notification, with retries. Removes a subscription that the service reports as gone.
-async fn deliver(state: &Weak<State>, word: Word) {
-    for attempt in 0..TRIES {
+async fn deliver(state: &Weak<AppState>, notification: Notification) {
+    for attempt in 0..MAX_ATTEMPTS {
         if attempt > 0 {
             time::sleep(Duration::from_secs(1 << (attempt - 1))).await;
         }
         let Some(state) = state.upgrade() else { return };
-        match state.post.send(&word.to, &word.text).await {
-            Posted::Taken => return metrics::push("sent"),
-            Posted::Gone => {
+        match state.push_sender.send(&notification.to, &notification.text).await {
+            SendOutcome::Accepted => return metrics::push("sent"),
+            SendOutcome::Gone => {
                 metrics::push("gone");
-                let session = word.session.clone();
+                let session = notification.session.clone();
                 // This fails if the session has ended, which removed the subscription anyway.
-                let _ = state.person(&word.person, Wish::Push { session, to: None }).await;
+                let _ = state
+                    .account_command(&notification.person, Wish::Push { session, to: None })
+                    .await;
                 return;
             }
-            Posted::Refused => return metrics::push("refused"),
-            Posted::Later => {}
+            SendOutcome::Refused => return metrics::push("refused"),
+            SendOutcome::Retry => {}
         }
     }
     metrics::push("lost");

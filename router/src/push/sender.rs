@@ -6,7 +6,7 @@
 //! that it was created with, so old keys keep signing for their subscriptions after a rotation.
 
 use crate::{
-    auth::{login::client::Wire, wall_ms},
+    auth::{login::client::HttpClient, wall_ms},
     options::{Options, Secret},
 };
 use arc_swap::ArcSwap;
@@ -26,36 +26,36 @@ use web_push_native::{
     },
 };
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the push service keeps an undelivered message.
-const FRESH_S: u64 = 600;
+const MESSAGE_TTL_S: u64 = 600;
 /// Lifetime of a VAPID token.
-const SIGNED_S: u64 = 3_600;
+const VAPID_TTL_S: u64 = 3_600;
 
 /// The outcome of sending a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Posted {
-    Taken,
+pub(super) enum SendOutcome {
+    Accepted,
     /// The subscription is no longer valid.
     Gone,
     /// The service rejected the request, usually because of the VAPID key or contact.
     Refused,
-    Later,
+    Retry,
 }
 
-pub(crate) struct Post {
+pub(crate) struct PushSender {
     /// Created on first use, because most nodes never send. Holds `None` if creation failed.
-    wire: OnceLock<Option<Wire>>,
+    http: OnceLock<Option<HttpClient>>,
     /// Public and private keys, newest first.
     keys: ArcSwap<Vec<(String, SigningKey)>>,
     services: Vec<String>,
     contact: String,
 }
 
-impl Post {
-    pub(crate) fn new(options: &Options) -> Post {
-        Post {
-            wire: OnceLock::new(),
+impl PushSender {
+    pub(crate) fn new(options: &Options) -> PushSender {
+        PushSender {
+            http: OnceLock::new(),
             keys: ArcSwap::from_pointee(options.secrets().iter().filter_map(key).collect()),
             services: options.push_services.clone(),
             contact: options.push_contact.clone(),
@@ -75,13 +75,13 @@ impl Post {
     }
 
     /// Whether a subscription is well-formed and uses an allowed service and a current key.
-    pub(crate) fn takes(&self, to: &Push) -> bool {
+    pub(crate) fn accepts(&self, to: &Push) -> bool {
         let is_ours = || self.keys.load().iter().any(|(ours, _)| *ours == to.ours);
-        self.place(&to.endpoint).is_some() && ears(to).is_some() && is_ours()
+        self.allowed_url(&to.endpoint).is_some() && subscription_keys(to).is_some() && is_ours()
     }
 
     /// Parses an endpoint URL if it matches the allowlist: `HOST`, `*.HOST` for subdomains, or a full origin.
-    fn place(&self, endpoint: &str) -> Option<Url> {
+    fn allowed_url(&self, endpoint: &str) -> Option<Url> {
         let url = Url::parse(endpoint).ok()?;
         let host = url.host_str()?;
         let is_plain = url.scheme() == "https" && url.port().is_none() && url.username().is_empty();
@@ -93,38 +93,39 @@ impl Post {
         is_known.then_some(url)
     }
 
-    pub(super) async fn send(&self, to: &Push, text: &[u8]) -> Posted {
-        let wire = self.wire.get_or_init(|| Wire::new(PATIENCE).ok());
-        let (Some(wire), Some(place), Some((key, auth))) = (wire, self.place(&to.endpoint), ears(to)) else {
-            return Posted::Gone;
+    pub(super) async fn send(&self, to: &Push, text: &[u8]) -> SendOutcome {
+        let http = self.http.get_or_init(|| HttpClient::new(REQUEST_TIMEOUT).ok());
+        let (Some(http), Some(url), Some((key, auth))) = (http, self.allowed_url(&to.endpoint), subscription_keys(to))
+        else {
+            return SendOutcome::Gone;
         };
         let keys = self.keys.load_full();
         let Some((_, signer)) = keys.iter().find(|(ours, _)| *ours == to.ours) else {
-            return Posted::Gone;
+            return SendOutcome::Gone;
         };
-        let Ok(sealed) = encrypt(text.to_vec(), &key, &auth) else {
-            return Posted::Gone;
+        let Ok(ciphertext) = encrypt(text.to_vec(), &key, &auth) else {
+            return SendOutcome::Gone;
         };
-        let aud = place.origin().ascii_serialization();
-        let word = signed(signer, &aud, &self.contact, wall_ms() / 1_000 + SIGNED_S);
-        let request = wire.post(place.as_str()).body(sealed);
-        let answer = request
+        let aud = url.origin().ascii_serialization();
+        let token = vapid_token(signer, &aud, &self.contact, wall_ms() / 1_000 + VAPID_TTL_S);
+        let request = http.post(url.as_str()).body(ciphertext);
+        let response = request
             .header("content-encoding", "aes128gcm")
             .header("content-type", "application/octet-stream")
-            .header("ttl", FRESH_S)
+            .header("ttl", MESSAGE_TTL_S)
             .header("urgency", "high")
-            .header("authorization", format!("vapid t={word}, k={}", to.ours))
+            .header("authorization", format!("vapid t={token}, k={}", to.ours))
             .send()
             .await;
-        match answer.map(|answer| answer.status()) {
-            Ok(status) if status.is_success() => Posted::Taken,
-            Ok(StatusCode::NOT_FOUND | StatusCode::GONE) => Posted::Gone,
-            Ok(StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT) => Posted::Later,
+        match response.map(|response| response.status()) {
+            Ok(status) if status.is_success() => SendOutcome::Accepted,
+            Ok(StatusCode::NOT_FOUND | StatusCode::GONE) => SendOutcome::Gone,
+            Ok(StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT) => SendOutcome::Retry,
             Ok(status) if status.is_client_error() => {
-                tracing::warn!(service = aud, %status, "a push service refuses what we send (push.contact?)");
-                Posted::Refused
+                tracing::warn!(service = aud, %status, "a push service rejected a message; check push.contact");
+                SendOutcome::Refused
             }
-            _ => Posted::Later,
+            _ => SendOutcome::Retry,
         }
     }
 }
@@ -144,14 +145,14 @@ fn key(secret: &Secret) -> Option<(String, SigningKey)> {
 }
 
 /// Parses a subscription's public key and authentication secret.
-fn ears(to: &Push) -> Option<(PublicKey, Auth)> {
+fn subscription_keys(to: &Push) -> Option<(PublicKey, Auth)> {
     let key = PublicKey::from_sec1_bytes(&BASE64.decode(&to.key).ok()?).ok()?;
     let auth = BASE64.decode(&to.auth).ok().filter(|auth| auth.len() == 16)?;
     Some((key, Auth::clone_from_slice(&auth)))
 }
 
 /// Builds the VAPID JWT for one service.
-fn signed(signer: &SigningKey, aud: &str, contact: &str, exp: u64) -> String {
+fn vapid_token(signer: &SigningKey, aud: &str, contact: &str, exp: u64) -> String {
     let mut claims = serde_json::json!({"aud": aud, "exp": exp});
     if !contact.is_empty() {
         claims["sub"] = contact.into();
@@ -171,8 +172,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_named_services_are_posted_to() {
-        let post = Post::new(&Options {
+    fn only_allowed_services_are_contacted() {
+        let post = PushSender::new(&Options {
             push_services: ["push.example", "*.notify.example", "http://127.0.0.1:9"]
                 .map(Into::into)
                 .into(),
@@ -193,7 +194,7 @@ mod tests {
             ("file:///etc/passwd", false),
             ("push.example", false),
         ] {
-            assert_eq!(post.place(endpoint).is_some(), expected, "{endpoint}");
+            assert_eq!(post.allowed_url(endpoint).is_some(), expected, "{endpoint}");
         }
     }
 }

@@ -7,7 +7,7 @@ const SOON_MS: u64 = 5 * 60_000;
 
 /// The kind of a notification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum NotificationKind {
     Outbid,
     Soon,
     Begun,
@@ -16,30 +16,30 @@ pub(super) enum Kind {
     Offered,
 }
 
-impl Kind {
-    pub(super) fn word(self) -> &'static str {
+impl NotificationKind {
+    pub(super) fn name(self) -> &'static str {
         match self {
-            Kind::Outbid => "outbid",
-            Kind::Soon => "soon",
-            Kind::Begun => "begun",
-            Kind::Won => "won",
-            Kind::Offered => "offered",
+            NotificationKind::Outbid => "outbid",
+            NotificationKind::Soon => "soon",
+            NotificationKind::Begun => "begun",
+            NotificationKind::Won => "won",
+            NotificationKind::Offered => "offered",
         }
     }
 }
 
 /// An auction's state at one poll.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Seen {
+pub(super) struct PollState {
     pub(super) seq: u64,
     pub(super) leader: Option<Id>,
     phase: Phase,
     is_soon: bool,
 }
 
-impl Seen {
-    pub(super) fn of(view: &AuctionView, now: u64) -> Seen {
-        Seen {
+impl PollState {
+    pub(super) fn of(view: &AuctionView, now: u64) -> PollState {
+        PollState {
             seq: view.seq,
             leader: view.leader.clone(),
             phase: view.phase,
@@ -48,14 +48,14 @@ impl Seen {
     }
 
     /// The baseline for the first poll: unchanged, except that an imminent start is still announced.
-    pub(super) fn at_first(&self) -> Seen {
-        Seen {
+    pub(super) fn at_first(&self) -> PollState {
+        PollState {
             is_soon: false,
             ..self.clone()
         }
     }
 
-    fn is_over(&self) -> bool {
+    fn is_closed(&self) -> bool {
         matches!(self.phase, Phase::Closed(_))
     }
 
@@ -72,24 +72,29 @@ pub(super) fn wait(view: &AuctionView, now: u64) -> u64 {
 
 /// The notification for `who`, if any. `led` lists the leading bidders since the previous poll, including the one at
 /// that poll.
-pub(super) fn news((before, now): (&Seen, &Seen), led: &[Id], (who, ties): (&Id, Ties), seller: &Id) -> Option<Kind> {
-    if before.is_over() || ties == Ties::default() {
+pub(super) fn notification_for(
+    (before, now): (&PollState, &PollState),
+    led: &[Id],
+    (who, ties): (&Id, Ties),
+    seller: &Id,
+) -> Option<NotificationKind> {
+    if before.is_closed() || ties == Ties::default() {
         return None;
     }
     let leads = now.leader.as_ref() == Some(who);
     if now.phase == Phase::Closed(Outcome::Sold) && leads {
-        return Some(Kind::Won);
+        return Some(NotificationKind::Won);
     }
     if !leads && now.leader.is_some() && led.contains(who) {
-        return Some(Kind::Outbid);
+        return Some(NotificationKind::Outbid);
     }
-    if now.is_over() || who == seller {
+    if now.is_closed() || who == seller {
         return None;
     }
     if now.has_begun() && !before.has_begun() {
-        return Some(Kind::Begun);
+        return Some(NotificationKind::Begun);
     }
-    (now.is_soon && !before.is_soon).then_some(Kind::Soon)
+    (now.is_soon && !before.is_soon).then_some(NotificationKind::Soon)
 }
 
 #[cfg(test)]
@@ -97,8 +102,8 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    fn seen(phase: Phase, leader: &str, is_soon: bool) -> Seen {
-        Seen {
+    fn polled(phase: Phase, leader: &str, is_soon: bool) -> PollState {
+        PollState {
             seq: 0,
             leader: Id::parse(leader),
             phase,
@@ -108,43 +113,66 @@ mod tests {
 
     /// Checks the notification for ann, who watches and bids, in an auction that bob sells.
     #[track_caller]
-    fn check(before: &Seen, now: &Seen, led: &[&str], expected: Option<Kind>) {
+    fn check(before: &PollState, now: &PollState, led: &[&str], expected: Option<NotificationKind>) {
         let id = |text: &str| Id::parse(text).unwrap();
         let led: Vec<Id> = led.iter().map(|who| id(who)).collect();
-        let told = news((before, now), &led, (&id("ann"), Ties(3)), &id("bob"));
-        assert_eq!(told, expected, "{before:?} {now:?} {led:?}");
-        assert_eq!(news((before, now), &[], (&id("bob"), Ties::SELLS), &id("bob")), None);
+        let kind = notification_for((before, now), &led, (&id("ann"), Ties(3)), &id("bob"));
+        assert_eq!(kind, expected, "{before:?} {now:?} {led:?}");
+        assert_eq!(
+            notification_for((before, now), &[], (&id("bob"), Ties::SELLS), &id("bob")),
+            None
+        );
     }
 
     #[test]
-    fn who_is_away_hears_what_concerns_them_once() {
-        let (scheduled, near) = (seen(Phase::Scheduled, "", false), seen(Phase::Scheduled, "", true));
-        let live = |leader| seen(Phase::Live, leader, false);
-        let over = |outcome, leader| seen(Phase::Closed(outcome), leader, false);
-        check(&scheduled, &near, &[], Some(Kind::Soon));
-        check(&near.at_first(), &near, &[], Some(Kind::Soon));
+    fn each_change_notifies_the_affected_user_once() {
+        let (scheduled, near) = (polled(Phase::Scheduled, "", false), polled(Phase::Scheduled, "", true));
+        let live = |leader| polled(Phase::Live, leader, false);
+        let closed = |outcome, leader| polled(Phase::Closed(outcome), leader, false);
+        check(&scheduled, &near, &[], Some(NotificationKind::Soon));
+        check(&near.at_first(), &near, &[], Some(NotificationKind::Soon));
         check(&near, &near, &[], None);
         // The first poll notices a user who was outbid before it.
         check(
             &live("eve").at_first(),
             &live("eve"),
             &["ann", "eve"],
-            Some(Kind::Outbid),
+            Some(NotificationKind::Outbid),
         );
-        check(&near, &live(""), &[], Some(Kind::Begun));
+        check(&near, &live(""), &[], Some(NotificationKind::Begun));
         check(&live(""), &live("eve"), &["eve"], None);
-        check(&live("ann"), &live("eve"), &["ann", "eve"], Some(Kind::Outbid));
-        // Took and lost the lead between two polls, and the reverse.
-        check(&live("eve"), &live("kim"), &["eve", "ann", "kim"], Some(Kind::Outbid));
-        check(&live("ann"), &live("ann"), &["ann", "eve", "ann"], None);
-        check(&live("ann"), &over(Outcome::Sold, "ann"), &["ann"], Some(Kind::Won));
         check(
             &live("ann"),
-            &over(Outcome::Sold, "eve"),
+            &live("eve"),
             &["ann", "eve"],
-            Some(Kind::Outbid),
+            Some(NotificationKind::Outbid),
         );
-        check(&live("ann"), &over(Outcome::Unsold, "ann"), &["ann"], None);
-        check(&over(Outcome::Sold, "ann"), &over(Outcome::Sold, "ann"), &["ann"], None);
+        // Took and lost the lead between two polls, and the reverse.
+        check(
+            &live("eve"),
+            &live("kim"),
+            &["eve", "ann", "kim"],
+            Some(NotificationKind::Outbid),
+        );
+        check(&live("ann"), &live("ann"), &["ann", "eve", "ann"], None);
+        check(
+            &live("ann"),
+            &closed(Outcome::Sold, "ann"),
+            &["ann"],
+            Some(NotificationKind::Won),
+        );
+        check(
+            &live("ann"),
+            &closed(Outcome::Sold, "eve"),
+            &["ann", "eve"],
+            Some(NotificationKind::Outbid),
+        );
+        check(&live("ann"), &closed(Outcome::Unsold, "ann"), &["ann"], None);
+        check(
+            &closed(Outcome::Sold, "ann"),
+            &closed(Outcome::Sold, "ann"),
+            &["ann"],
+            None,
+        );
     }
 }

@@ -1,10 +1,9 @@
-//! What was recorded of an auction, read anew: its events and the recordings' manifests, shared by all who ask within a
-//! moment. `crate::recordings` is the rule by which both become what is seen.
+//! Loads an auction's events and recording manifests, and caches them briefly for concurrent viewers.
 
-use super::{Clip, Piece, Recording, Show, Standing};
+use super::{Clip, Recording, RecordingStatus, Segment, Timeline};
 use crate::{
     auth::{User, wall_ms},
-    edge::State,
+    edge::AppState,
     http::problem::{EdgeCode, Problem},
     ports::{Freshness, PortError},
 };
@@ -17,63 +16,60 @@ use std::{
 };
 use tokio::sync::Semaphore;
 
-/// Auctions whose recordings are remembered.
-const KEPT: usize = 64;
-/// For how long, while something may still change; and after.
-const FRESH: Duration = Duration::from_secs(1);
-const FRESH_OVER: Duration = Duration::from_secs(30);
-/// Readings of manifests and events that go on at once.
-const READINGS: usize = 8;
-/// Newest events that are looked at: the close, the bids before it, and the times at which the clock stood.
+const CAPACITY: usize = 64;
+/// TTL while the auction or a recording is live, and afterwards.
+const LIVE_TTL: Duration = Duration::from_secs(1);
+const FINAL_TTL: Duration = Duration::from_secs(30);
+const MAX_CONCURRENT_LOADS: usize = 8;
+/// Latest events loaded. They include the close, the final bids and recent clock stalls.
 const TAIL: usize = 200;
 
-/// An auction, what its history says of time, and its recordings.
-pub(crate) struct Told {
+/// An auction with its timeline and recordings.
+pub(crate) struct AuctionRecordings {
     pub(crate) view: AuctionView,
-    show: Show,
-    /// Its newest events.
+    timeline: Timeline,
+    /// The latest events.
     pub(crate) tail: Vec<Arc<Event>>,
     pub(crate) recordings: Vec<Recording>,
 }
 
-/// What was read lately, by auction.
-pub(crate) struct Recorded {
-    told: Mutex<HashMap<AuctionId, (Instant, Arc<Told>)>>,
-    readings: Semaphore,
+pub(crate) struct RecordingCache {
+    loaded: Mutex<HashMap<AuctionId, (Instant, Arc<AuctionRecordings>)>>,
+    permits: Semaphore,
 }
 
-impl Default for Recorded {
-    fn default() -> Recorded {
-        Recorded {
-            told: Mutex::default(),
-            readings: Semaphore::new(READINGS),
+impl Default for RecordingCache {
+    fn default() -> RecordingCache {
+        RecordingCache {
+            loaded: Mutex::default(),
+            permits: Semaphore::new(MAX_CONCURRENT_LOADS),
         }
     }
 }
 
-impl Recorded {
-    fn get(&self, auction: &AuctionId, at_least: u64) -> Option<Arc<Told>> {
-        let mut all = self.told.lock();
-        let fresh = |(at, told): &(Instant, Arc<Told>)| {
-            let over = matches!(told.view.phase, Phase::Closed(_))
-                && told
+impl RecordingCache {
+    fn get(&self, auction: &AuctionId, at_least: u64) -> Option<Arc<AuctionRecordings>> {
+        let mut all = self.loaded.lock();
+        let fresh = |(at, loaded): &(Instant, Arc<AuctionRecordings>)| {
+            let is_final = matches!(loaded.view.phase, Phase::Closed(_))
+                && loaded
                     .recordings
                     .iter()
-                    .all(|one| one.standing(now_us()) != Standing::Live);
-            at.elapsed() < if over { FRESH_OVER } else { FRESH }
+                    .all(|recording| recording.status(now_us()) != RecordingStatus::Live);
+            at.elapsed() < if is_final { FINAL_TTL } else { LIVE_TTL }
         };
-        all.retain(|_, kept| fresh(kept));
-        let (_, told) = all.get(auction)?;
-        (told.view.seq >= at_least).then(|| told.clone())
+        all.retain(|_, entry| fresh(entry));
+        let (_, loaded) = all.get(auction)?;
+        (loaded.view.seq >= at_least).then(|| loaded.clone())
     }
 
-    fn keep(&self, auction: &AuctionId, told: &Arc<Told>) {
-        let mut all = self.told.lock();
-        if all.len() >= KEPT {
+    fn insert(&self, auction: &AuctionId, loaded: &Arc<AuctionRecordings>) {
+        let mut all = self.loaded.lock();
+        if all.len() >= CAPACITY {
             let oldest = all.iter().min_by_key(|(_, (at, _))| *at).map(|(id, _)| id.clone());
             oldest.and_then(|id| all.remove(&id));
         }
-        all.insert(auction.clone(), (Instant::now(), told.clone()));
+        all.insert(auction.clone(), (Instant::now(), loaded.clone()));
     }
 }
 
@@ -81,13 +77,18 @@ pub(crate) fn now_us() -> u64 {
     wall_ms().saturating_mul(1_000)
 }
 
-/// The recordings of an auction whose version is `at_least` that.
-pub(crate) async fn told(state: &State, auction: &AuctionId, at_least: u64) -> Result<Arc<Told>, Problem> {
-    let recorded = &state.recorded;
-    if let Some(told) = recorded.get(auction, at_least) {
-        return Ok(told);
+/// Loads an auction's recordings, at auction version `at_least` or later.
+pub(crate) async fn load(
+    state: &AppState,
+    auction: &AuctionId,
+    at_least: u64,
+) -> Result<Arc<AuctionRecordings>, Problem> {
+    let cache = &state.recording_cache;
+    if let Some(loaded) = cache.get(auction, at_least) {
+        return Ok(loaded);
     }
-    // Whoever names a version that there isn't waits for it alone, before its turn. (Players name none, and come in crowds.)
+    // Wait for a requested version before taking a permit, so that a bogus version blocks only its own request.
+    // Players, which come in large numbers, request none.
     let at_least = match at_least {
         0 => 0,
         named => state
@@ -97,32 +98,32 @@ pub(crate) async fn told(state: &State, auction: &AuctionId, at_least: u64) -> R
             .seq
             .min(named),
     };
-    // Never closed; a permit that isn't given is nothing to fail for.
-    let _turn = recorded.readings.acquire().await.ok();
-    if let Some(told) = recorded.get(auction, at_least) {
-        return Ok(told);
+    // The semaphore is never closed.
+    let _permit = cache.permits.acquire().await.ok();
+    if let Some(loaded) = cache.get(auction, at_least) {
+        return Ok(loaded);
     }
     let view = state.routes.read(auction, Freshness::AtLeast(at_least)).await?;
     let first = state.routes.events(auction, 0, 1, view.seq.min(1)).await?;
     let before = view.seq.saturating_sub(TAIL as u64);
     let tail = state.routes.events(auction, before, TAIL, view.seq).await?;
-    let recordings = state.ports.recordings.of(auction).await.map_err(unread)?;
+    let recordings = state.ports.recordings.of(auction).await.map_err(store_error)?;
     let all = first.iter().chain(&tail).map(|event| &**event);
-    let told = Arc::new(Told {
-        show: Show::of(all),
+    let loaded = Arc::new(AuctionRecordings {
+        timeline: Timeline::of(all),
         view,
         tail,
         recordings,
     });
-    recorded.keep(auction, &told);
-    Ok(told)
+    cache.insert(auction, &loaded);
+    Ok(loaded)
 }
 
-pub(crate) fn unread(error: PortError) -> Problem {
+pub(crate) fn store_error(error: PortError) -> Problem {
     match error {
         PortError::NotFound => Problem::edge(EdgeCode::NoRecording),
         error => {
-            tracing::warn!(%error, "recordings can't be read");
+            tracing::warn!(%error, "failed to read recordings");
             Problem {
                 retry_after_s: Some(5),
                 ..Problem::edge(EdgeCode::Unavailable)
@@ -131,8 +132,8 @@ pub(crate) fn unread(error: PortError) -> Problem {
     }
 }
 
-impl Told {
-    /// Whether this is its seller, or an operator: they see all that was recorded.
+impl AuctionRecordings {
+    /// Whether the user is the seller or an operator, who see the whole recording.
     pub(crate) fn is_own(&self, user: Option<&User>) -> bool {
         user.is_some_and(|user| {
             user.rights.has(Rights::OPERATOR)
@@ -140,25 +141,26 @@ impl Told {
         })
     }
 
-    pub(crate) fn seen<'a>(&self, recording: &'a Recording, own: bool) -> Vec<&'a Piece> {
+    pub(crate) fn visible_segments<'a>(&self, recording: &'a Recording, own: bool) -> Vec<&'a Segment> {
         if own {
             recording.pieces.iter().collect()
         } else {
-            recording.public(&self.show)
+            recording.public(&self.timeline)
         }
     }
 
-    /// The recording that a path names, and what the caller sees of it: something, or it isn't there.
-    pub(crate) fn one(&self, stream: &str, own: bool) -> Result<(&Recording, Vec<&Piece>), Problem> {
-        let one = self.recordings.iter().find(|one| one.stream == stream);
-        let seen = one.map(|one| (one, self.seen(one, own)));
-        seen.filter(|(_, pieces)| !pieces.is_empty())
+    /// A stream's recording and the segments that the caller may see. `no_recording` if there are none.
+    pub(crate) fn find(&self, stream: &str, own: bool) -> Result<(&Recording, Vec<&Segment>), Problem> {
+        let recording = self.recordings.iter().find(|recording| recording.stream == stream);
+        let visible = recording.map(|recording| (recording, self.visible_segments(recording, own)));
+        visible
+            .filter(|(_, segments)| !segments.is_empty())
             .ok_or_else(|| Problem::edge(EdgeCode::NoRecording))
     }
 
-    /// The clip of the sale, if this node has the stream that was up then.
+    /// The clip of the close, if this node has the stream that was live then.
     pub(crate) fn clip(&self) -> Option<(&Recording, Clip<'_>)> {
         let mut newest_first = self.recordings.iter().rev();
-        newest_first.find_map(|one| Some((one, one.clip(&self.show, now_us())?)))
+        newest_first.find_map(|recording| Some((recording, recording.clip(&self.timeline, now_us())?)))
     }
 }

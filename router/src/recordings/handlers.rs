@@ -4,11 +4,12 @@
 //! Files are immutable, with their digests as ETags. Playlists are revalidated on every request.
 
 use super::{
-    Asked, Piece, Recording, Source, across, asked,
-    cache::{now_us, told, unread},
+    RangeRequest, Recording, Segment, Source,
+    cache::{load, now_us, store_error},
+    parse_range, split_range,
 };
 use crate::{
-    edge::State,
+    edge::AppState,
     http::{
         AuctionPath, Caller,
         problem::{EdgeCode, Problem},
@@ -18,7 +19,7 @@ use crate::{
 use auction::{AuctionId, Id, Reason};
 use axum::{
     body::Body,
-    extract::{Path, State as FromState},
+    extract::{Path, State},
     http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
@@ -36,23 +37,23 @@ pub(crate) fn path(auction: &AuctionId, stream: &str, file: &str) -> String {
     format!("/api/v1/auctions/{auction}/recordings/{stream}/{file}")
 }
 
-pub(crate) fn codecs(recording: &Recording, pieces: &[&Piece]) -> Vec<String> {
-    let mut inits: Vec<usize> = pieces.iter().map(|piece| piece.init).collect();
+pub(crate) fn codecs(recording: &Recording, segments: &[&Segment]) -> Vec<String> {
+    let mut inits: Vec<usize> = segments.iter().map(|segment| segment.init).collect();
     inits.dedup();
     let known = inits.into_iter().filter_map(|init| recording.inits.get(init));
     known.map(|init| init.codecs.clone()).collect()
 }
 
 /// Whether browsers can play these segments as HLS. None supports VP8 in MP4.
-pub(crate) fn hls_plays(recording: &Recording, pieces: &[&Piece]) -> bool {
-    codecs(recording, pieces)
+pub(crate) fn hls_plays(recording: &Recording, segments: &[&Segment]) -> bool {
+    codecs(recording, segments)
         .iter()
         .all(|codecs| !codecs.starts_with("vp08"))
 }
 
-pub(crate) fn length_ms(pieces: &[&Piece]) -> u64 {
-    let there = pieces.iter().filter(|piece| !piece.missing);
-    there.map(|piece| piece.duration_us).sum::<u64>() / 1_000
+pub(crate) fn length_ms(segments: &[&Segment]) -> u64 {
+    let stored = segments.iter().filter(|segment| !segment.missing);
+    stored.map(|segment| segment.duration_us).sum::<u64>() / 1_000
 }
 
 /// A recording of an auction's stream.
@@ -93,29 +94,36 @@ pub(crate) struct RecordingList {
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings", params(("id" = String, Path)),
     responses((status = 200, body = RecordingList), (status = 404, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn list(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
     Caller(user): Caller,
 ) -> Result<axum::Json<RecordingList>, Problem> {
-    let told = told(&state, &auction, 0).await?;
-    let own = told.is_own(user.as_ref());
-    let seen = told.recordings.iter().map(|one| (one, told.seen(one, own)));
-    let items = seen.filter(|(_, pieces)| !pieces.is_empty()).map(|(one, pieces)| {
-        let there = pieces.iter().filter(|piece| !piece.missing);
-        RecordingBody {
-            stream: one.stream.clone(),
-            node: one.node,
-            state: one.standing(now_us()).word(),
-            from_ms: pieces.first().map_or(0, |piece| piece.start_us / 1_000),
-            duration_ms: length_ms(&pieces),
-            bytes: there.map(|piece| piece.bytes).sum(),
-            lossy: pieces.iter().any(|piece| piece.lossy || piece.missing),
-            codecs: codecs(one, &pieces),
-            playlist: path(&auction, &one.stream, "index.m3u8"),
-            hls: hls_plays(one, &pieces),
-            file: one.joined(&pieces, None).map(|_| path(&auction, &one.stream, ALL)),
-        }
-    });
+    let loaded = load(&state, &auction, 0).await?;
+    let own = loaded.is_own(user.as_ref());
+    let visible = loaded
+        .recordings
+        .iter()
+        .map(|recording| (recording, loaded.visible_segments(recording, own)));
+    let items = visible
+        .filter(|(_, segments)| !segments.is_empty())
+        .map(|(recording, segments)| {
+            let stored = segments.iter().filter(|segment| !segment.missing);
+            RecordingBody {
+                stream: recording.stream.clone(),
+                node: recording.node,
+                state: recording.status(now_us()).name(),
+                from_ms: segments.first().map_or(0, |segment| segment.start_us / 1_000),
+                duration_ms: length_ms(&segments),
+                bytes: stored.map(|segment| segment.bytes).sum(),
+                lossy: segments.iter().any(|segment| segment.lossy || segment.missing),
+                codecs: codecs(recording, &segments),
+                playlist: path(&auction, &recording.stream, "index.m3u8"),
+                hls: hls_plays(recording, &segments),
+                file: recording
+                    .single_file(&segments, None)
+                    .map(|_| path(&auction, &recording.stream, ALL)),
+            }
+        });
     Ok(axum::Json(RecordingList {
         items: items.collect(),
         shared: state.ports.recordings.shared(),
@@ -123,13 +131,13 @@ pub(crate) async fn list(
 }
 
 /// Whether `If-None-Match` matches the ETag.
-pub(crate) fn has(headers: &HeaderMap, etag: &str) -> bool {
-    let asked = headers.get(header::IF_NONE_MATCH).and_then(|value| value.to_str().ok());
-    asked.is_some_and(|asked| asked.contains(etag))
+pub(crate) fn etag_matches(headers: &HeaderMap, etag: &str) -> bool {
+    let header_value = headers.get(header::IF_NONE_MATCH).and_then(|value| value.to_str().ok());
+    header_value.is_some_and(|header_value| header_value.contains(etag))
 }
 
 /// Sets `ETag` and `Cache-Control`.
-pub(crate) fn tagged(mut response: Response, etag: &str, cache: &str) -> Response {
+pub(crate) fn with_cache_headers(mut response: Response, etag: &str, cache: &str) -> Response {
     for (name, value) in [(header::CACHE_CONTROL, cache), (header::ETAG, &format!("\"{etag}\""))] {
         if let Ok(value) = HeaderValue::from_str(value) {
             response.headers_mut().insert(name, value);
@@ -147,16 +155,16 @@ fn digest(bytes: impl Iterator<Item = u8>) -> String {
 fn hls(headers: &HeaderMap, text: String) -> Response {
     const KIND: [(HeaderName, &str); 1] = [(header::CONTENT_TYPE, "application/vnd.apple.mpegurl")];
     let etag = digest(text.bytes());
-    let response = if has(headers, &etag) {
+    let response = if etag_matches(headers, &etag) {
         StatusCode::NOT_MODIFIED.into_response()
     } else {
         (KIND, text).into_response()
     };
-    tagged(response, &etag, "no-cache")
+    with_cache_headers(response, &etag, "no-cache")
 }
 
 /// A malformed id is a 404.
-fn named(id: &str) -> Result<AuctionId, Problem> {
+fn parse_auction_id(id: &str) -> Result<AuctionId, Problem> {
     Id::parse(id).ok_or_else(|| Problem::reason(Reason::NotFound))
 }
 
@@ -166,16 +174,16 @@ fn named(id: &str) -> Result<AuctionId, Problem> {
     responses((status = 200, body = String, content_type = "application/vnd.apple.mpegurl"), (status = 304),
         (status = 404, body = Problem)))]
 pub(crate) async fn playlist(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Path((id, stream)): Path<(String, String)>,
     Caller(user): Caller,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let told = told(&state, &named(&id)?, 0).await?;
-    let own = told.is_own(user.as_ref());
-    let (one, pieces) = told.one(&stream, own)?;
-    let whole = one.is_over(&pieces, now_us());
-    Ok(hls(&headers, one.playlist(&pieces, whole)))
+    let loaded = load(&state, &parse_auction_id(&id)?, 0).await?;
+    let own = loaded.is_own(user.as_ref());
+    let (recording, segments) = loaded.find(&stream, own)?;
+    let whole = recording.is_final(&segments, now_us());
+    Ok(hls(&headers, recording.playlist(&segments, whole)))
 }
 
 /// Get the HLS playlist of the clip of the close.
@@ -184,14 +192,14 @@ pub(crate) async fn playlist(
     responses((status = 200, body = String, content_type = "application/vnd.apple.mpegurl"), (status = 304),
         (status = 404, body = Problem)))]
 pub(crate) async fn sale(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Path((id, stream)): Path<(String, String)>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let told = told(&state, &named(&id)?, 0).await?;
-    let clip = told.clip().filter(|(one, _)| one.stream == stream);
-    let (one, clip) = clip.ok_or_else(|| Problem::edge(EdgeCode::NoRecording))?;
-    Ok(hls(&headers, one.playlist(&clip.pieces, clip.whole)))
+    let loaded = load(&state, &parse_auction_id(&id)?, 0).await?;
+    let clip = loaded.clip().filter(|(recording, _)| recording.stream == stream);
+    let (recording, clip) = clip.ok_or_else(|| Problem::edge(EdgeCode::NoRecording))?;
+    Ok(hls(&headers, recording.playlist(&clip.pieces, clip.whole)))
 }
 
 /// Get an immutable fragmented MP4 file from a playlist. `all.mp4` joins all segments, unless the tracks changed.
@@ -201,55 +209,63 @@ pub(crate) async fn sale(
     responses((status = 200, content_type = "video/mp4"), (status = 206, content_type = "video/mp4"), (status = 304),
         (status = 404, body = Problem), (status = 416, body = Problem)))]
 pub(crate) async fn file(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Path((id, stream, name)): Path<(String, String, String)>,
     Caller(user): Caller,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let auction = named(&id)?;
-    let told = told(&state, &auction, 0).await?;
-    let own = told.is_own(user.as_ref());
-    let (one, pieces) = told.one(&stream, own)?;
+    let auction = parse_auction_id(&id)?;
+    let loaded = load(&state, &auction, 0).await?;
+    let own = loaded.is_own(user.as_ref());
+    let (recording, segments) = loaded.find(&stream, own)?;
     let (parts, cache) = match name.as_str() {
-        ALL => (one.joined(&pieces, None), "no-cache"),
+        ALL => (recording.single_file(&segments, None), "no-cache"),
         SALE => {
-            let clip = told.clip().filter(|(of, _)| of.stream == stream);
+            let clip = loaded.clip().filter(|(of, _)| of.stream == stream);
             // An unsold auction has a clip but no receipt.
-            let label = SaleBody::of(&auction, &told).and_then(|sale| sale.label());
-            let parts = clip.and_then(|(_, clip)| one.joined(&clip.pieces, label));
+            let label = SaleBody::of(&auction, &loaded).and_then(|sale| sale.metadata_box());
+            let parts = clip.and_then(|(_, clip)| recording.single_file(&clip.pieces, label));
             (parts, "no-cache")
         }
         name if own => (
-            one.part(&pieces, name).map(|part| vec![part]),
+            recording.part(&segments, name).map(|part| vec![part]),
             "private, max-age=31536000, immutable",
         ),
         name => (
-            one.part(&pieces, name).map(|part| vec![part]),
+            recording.part(&segments, name).map(|part| vec![part]),
             "public, max-age=31536000, immutable",
         ),
     };
     let parts = parts.ok_or_else(|| Problem::edge(EdgeCode::NoRecording))?;
     let etag = match parts.as_slice() {
-        [one] => one.sha256.clone(),
+        [recording] => recording.sha256.clone(),
         parts => digest(parts.iter().flat_map(|part| part.sha256.bytes())),
     };
-    if has(&headers, &etag) {
-        return Ok(tagged(StatusCode::NOT_MODIFIED.into_response(), &etag, cache));
+    if etag_matches(&headers, &etag) {
+        return Ok(with_cache_headers(
+            StatusCode::NOT_MODIFIED.into_response(),
+            &etag,
+            cache,
+        ));
     }
     let size = parts.iter().map(|part| part.bytes).sum();
-    let (range, part) = match wanted(&headers, &etag, size) {
-        Asked::Whole => (0..size, false),
-        Asked::Part(part) => (part, true),
-        Asked::None => return Ok(no_such_range(size)),
+    let (range, part) = match requested_range(&headers, &etag, size) {
+        RangeRequest::Whole => (0..size, false),
+        RangeRequest::Part(part) => (part, true),
+        RangeRequest::Unsatisfiable => return Ok(range_not_satisfiable(size)),
     };
-    let body = read(&state, auction, stream, across(&parts, range.clone())).await?;
-    Ok(tagged(sent(body, "video/mp4", size, range, part), &etag, cache))
+    let body = read(&state, auction, stream, split_range(&parts, range.clone())).await?;
+    Ok(with_cache_headers(
+        file_response(body, "video/mp4", size, range, part),
+        &etag,
+        cache,
+    ))
 }
 
 /// Streams the parts in order. The first is opened eagerly, so that its failure is an error response and not a broken
 /// stream.
 async fn read(
-    state: &Arc<State>,
+    state: &Arc<AppState>,
     auction: AuctionId,
     stream: String,
     parts: Vec<(Source, Range<u64>)>,
@@ -271,19 +287,19 @@ async fn read(
             }
         }
     };
-    let first = open(first).await.map_err(unread)?;
+    let first = open(first).await.map_err(store_error)?;
     let rest = stream::iter(parts).then(open).map_err(std::io::Error::other);
     Ok(Body::from_stream(first.chain(rest.try_flatten())))
 }
 
 /// The requested byte range. `Range` is ignored unless `If-Range` matches.
-pub(crate) fn wanted(headers: &HeaderMap, sha256: &str, size: u64) -> Asked {
+pub(crate) fn requested_range(headers: &HeaderMap, sha256: &str, size: u64) -> RangeRequest {
     let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let same = text(header::IF_RANGE).is_none_or(|etag| etag.trim_matches('"') == sha256);
-    asked(text(header::RANGE).filter(|_| same), size)
+    parse_range(text(header::RANGE).filter(|_| same), size)
 }
 
-pub(crate) fn no_such_range(size: u64) -> Response {
+pub(crate) fn range_not_satisfiable(size: u64) -> Response {
     let mut response = Problem::edge(EdgeCode::NoSuchRange).into_response();
     if let Ok(range) = HeaderValue::from_str(&format!("bytes */{size}")) {
         response.headers_mut().insert(header::CONTENT_RANGE, range);
@@ -292,7 +308,7 @@ pub(crate) fn no_such_range(size: u64) -> Response {
 }
 
 /// Builds a 200 or 206 response for a file.
-pub(crate) fn sent(body: Body, kind: &'static str, size: u64, range: Range<u64>, part: bool) -> Response {
+pub(crate) fn file_response(body: Body, kind: &'static str, size: u64, range: Range<u64>, part: bool) -> Response {
     let mut response = Response::new(body);
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));

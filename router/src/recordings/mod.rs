@@ -19,14 +19,14 @@ use std::ops::Range;
 pub(crate) mod cache;
 pub(crate) mod handlers;
 mod mp4_metadata;
-pub(crate) use mp4_metadata::label;
+pub(crate) use mp4_metadata::metadata_box;
 
 /// Length of a clip before the close.
 pub const BEFORE_US: u64 = 10_000_000;
 /// How much stays public after the close. A segment that starts within this time is shown in full.
 pub const AFTER_US: u64 = 3_000_000;
 /// An incomplete recording without a new segment for this long counts as interrupted.
-const QUIET_US: u64 = 30_000_000;
+const SILENCE_US: u64 = 30_000_000;
 
 /// One instant on both the wall clock and the shard clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub struct Init {
 
 /// A media segment of a few seconds that can be decoded independently.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Piece {
+pub struct Segment {
     /// The file name.
     pub name: String,
     /// Index into [`Recording::inits`].
@@ -73,7 +73,7 @@ pub struct Piece {
     pub mark: Option<Mark>,
 }
 
-impl Piece {
+impl Segment {
     fn end_us(&self) -> u64 {
         self.start_us.saturating_add(self.duration_us)
     }
@@ -111,11 +111,11 @@ pub struct Recording {
     /// Initialization segments.
     pub inits: Vec<Init>,
     /// Media segments, in order.
-    pub pieces: Vec<Piece>,
+    pub pieces: Vec<Segment>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum RecordingStatus {
     /// Still growing.
     Live,
     /// Ended with its stream.
@@ -124,51 +124,51 @@ pub(crate) enum Standing {
     BrokenOff,
 }
 
-impl Standing {
-    pub(crate) fn word(self) -> &'static str {
+impl RecordingStatus {
+    pub(crate) fn name(self) -> &'static str {
         match self {
-            Standing::Live => "live",
-            Standing::Whole => "whole",
-            Standing::BrokenOff => "broken_off",
+            RecordingStatus::Live => "live",
+            RecordingStatus::Whole => "whole",
+            RecordingStatus::BrokenOff => "broken_off",
         }
     }
 }
 
 /// An auction's opening, close and clock stalls, in shard time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Show {
+pub(crate) struct Timeline {
     open: Option<Stamp>,
     close: Option<Stamp>,
-    held: Vec<(Stamp, u64)>,
+    stalls: Vec<(Stamp, u64)>,
 }
 
-impl Show {
+impl Timeline {
     /// Takes events in order. The first and the most recent ones suffice.
-    pub(crate) fn of<'a>(events: impl IntoIterator<Item = &'a Event>) -> Show {
-        let mut show = Show::default();
+    pub(crate) fn of<'a>(events: impl IntoIterator<Item = &'a Event>) -> Timeline {
+        let mut timeline = Timeline::default();
         for event in events {
             match event.kind {
-                EventKind::Open(_) => show.open = Some(event.ct),
-                EventKind::Close { .. } => show.close = Some(event.ct),
-                EventKind::Held { dms } => show.held.push((event.ct, dms)),
+                EventKind::Open(_) => timeline.open = Some(event.ct),
+                EventKind::Close { .. } => timeline.close = Some(event.ct),
+                EventKind::Held { dms } => timeline.stalls.push((event.ct, dms)),
                 _ => {}
             }
         }
-        show
+        timeline
     }
 
-    fn is_on(&self, at: Stamp) -> bool {
+    fn is_open_at(&self, at: Stamp) -> bool {
         self.open.is_some_and(|open| open <= at) && self.close.is_none_or(|close| at <= close)
     }
 
     /// Wall time in microseconds between two shard times, including stalls.
-    fn between(&self, from: Stamp, until: Stamp) -> u64 {
-        let stood = self.held.iter().filter(|(at, _)| (from..until).contains(at));
-        let stood: u64 = stood.map(|(_, ms)| *ms).sum();
+    fn wall_time_between(&self, from: Stamp, until: Stamp) -> u64 {
+        let stalled_ms = self.stalls.iter().filter(|(at, _)| (from..until).contains(at));
+        let stalled_ms: u64 = stalled_ms.map(|(_, ms)| *ms).sum();
         until
             .0
             .saturating_sub(from.0)
-            .saturating_add(stood)
+            .saturating_add(stalled_ms)
             .saturating_mul(1_000)
     }
 }
@@ -184,69 +184,69 @@ pub(crate) struct Clip<'a> {
     /// Unix time of the close on the recording node.
     pub(crate) moment_us: u64,
     /// At least one segment. All share one initialization segment.
-    pub(crate) pieces: Vec<&'a Piece>,
+    pub(crate) pieces: Vec<&'a Segment>,
     /// No more segments will be added.
     pub(crate) whole: bool,
 }
 
 impl Recording {
-    pub(crate) fn standing(&self, now_us: u64) -> Standing {
-        let end = self.pieces.last().map_or(0, Piece::end_us);
+    pub(crate) fn status(&self, now_us: u64) -> RecordingStatus {
+        let end = self.pieces.last().map_or(0, Segment::end_us);
         match (self.complete, self.broken_off) {
-            (true, false) => Standing::Whole,
-            (false, _) if end.saturating_add(QUIET_US) > now_us => Standing::Live,
-            _ => Standing::BrokenOff,
+            (true, false) => RecordingStatus::Whole,
+            (false, _) if end.saturating_add(SILENCE_US) > now_us => RecordingStatus::Live,
+            _ => RecordingStatus::BrokenOff,
         }
     }
 
     /// Whether a playlist of these segments is final.
-    pub(crate) fn is_over(&self, pieces: &[&Piece], now_us: u64) -> bool {
-        self.standing(now_us) != Standing::Live || self.pieces.last() != pieces.last().copied()
+    pub(crate) fn is_final(&self, segments: &[&Segment], now_us: u64) -> bool {
+        self.status(now_us) != RecordingStatus::Live || self.pieces.last() != segments.last().copied()
     }
 
     /// Converts a shard time to Unix microseconds. `None` if no segment was marked while the auction was open.
     ///
     /// Other marks are unusable: an idle shard's clock can stall for hours, and only open auctions record the stalls.
-    fn place(&self, stamp: Stamp, show: &Show) -> Option<u64> {
+    fn wall_time_of(&self, stamp: Stamp, timeline: &Timeline) -> Option<u64> {
         let marks = || {
-            let marks = self.pieces.iter().filter_map(|piece| piece.mark);
-            marks.filter(|mark| show.is_on(mark.stamp))
+            let marks = self.pieces.iter().filter_map(|segment| segment.mark);
+            marks.filter(|mark| timeline.is_open_at(mark.stamp))
         };
         if let Some(mark) = marks().rfind(|mark| mark.stamp <= stamp) {
-            return Some(mark.at_us.saturating_add(show.between(mark.stamp, stamp)));
+            return Some(mark.at_us.saturating_add(timeline.wall_time_between(mark.stamp, stamp)));
         }
         let mark = marks().next()?;
-        Some(mark.at_us.saturating_sub(show.between(stamp, mark.stamp)))
+        Some(mark.at_us.saturating_sub(timeline.wall_time_between(stamp, mark.stamp)))
     }
 
     /// The public segments: those that start between the opening and shortly after the close.
-    pub(crate) fn public(&self, show: &Show) -> Vec<&Piece> {
-        let Some(from) = show.open.and_then(|open| self.place(open, show)) else {
+    pub(crate) fn public(&self, timeline: &Timeline) -> Vec<&Segment> {
+        let Some(from) = timeline.open.and_then(|open| self.wall_time_of(open, timeline)) else {
             return Vec::new();
         };
-        let close = show.close.and_then(|close| self.place(close, show));
+        let close = timeline.close.and_then(|close| self.wall_time_of(close, timeline));
         let until = close.map_or(u64::MAX, |close| close.saturating_add(AFTER_US));
-        let seen = |piece: &&Piece| (from..until).contains(&piece.start_us);
-        self.pieces.iter().filter(seen).collect()
+        let visible = |segment: &&Segment| (from..until).contains(&segment.start_us);
+        self.pieces.iter().filter(visible).collect()
     }
 
     /// The clip of the close, if this recording covers it.
-    pub(crate) fn clip(&self, show: &Show, now_us: u64) -> Option<Clip<'_>> {
-        let moment_us = self.place(show.close?, show)?;
+    pub(crate) fn clip(&self, timeline: &Timeline, now_us: u64) -> Option<Clip<'_>> {
+        let moment_us = self.wall_time_of(timeline.close?, timeline)?;
         let (from, until) = (moment_us.saturating_sub(BEFORE_US), moment_us + AFTER_US);
-        let public = self.public(show);
-        let there = || public.iter().copied().filter(|piece| !piece.missing);
-        let init = there()
-            .rfind(|piece| piece.start_us <= moment_us && piece.end_us() > from)?
+        let public = self.public(timeline);
+        let stored = || public.iter().copied().filter(|segment| !segment.missing);
+        let init = stored()
+            .rfind(|segment| segment.start_us <= moment_us && segment.end_us() > from)?
             .init;
-        let pieces: Vec<&Piece> = there()
-            .filter(|piece| piece.init == init && piece.start_us < until && piece.end_us() > from)
+        let segments: Vec<&Segment> = stored()
+            .filter(|segment| segment.init == init && segment.start_us < until && segment.end_us() > from)
             .collect();
-        let recorded = self.pieces.last().map_or(0, Piece::end_us);
+        let recorded = self.pieces.last().map_or(0, Segment::end_us);
         Some(Clip {
             moment_us,
-            pieces,
-            whole: recorded >= until || self.standing(now_us) != Standing::Live,
+            pieces: segments,
+            whole: recorded >= until || self.status(now_us) != RecordingStatus::Live,
         })
     }
 
@@ -254,33 +254,36 @@ impl Recording {
     ///
     /// Bids are not marked with `EXT-X-DATERANGE`, which needs `EXT-X-PROGRAM-DATE-TIME`, and shard times are not
     /// dates.
-    pub(crate) fn playlist(&self, pieces: &[&Piece], whole: bool) -> String {
-        let longest = pieces.iter().map(|piece| piece.duration_us.div_ceil(1_000_000)).max();
+    pub(crate) fn playlist(&self, segments: &[&Segment], whole: bool) -> String {
+        let longest = segments
+            .iter()
+            .map(|segment| segment.duration_us.div_ceil(1_000_000))
+            .max();
         let kind = if whole { "VOD" } else { "EVENT" };
         let mut text = format!(
             "#EXTM3U\n#EXT-X-VERSION:7\n#EXT-X-TARGETDURATION:{}\n#EXT-X-PLAYLIST-TYPE:{kind}\n\
              #EXT-X-INDEPENDENT-SEGMENTS\n",
             longest.unwrap_or(1).max(1)
         );
-        let mut told = None;
+        let mut current_init = None;
         let mut broken = false;
-        for piece in pieces {
-            if piece.missing {
+        for segment in segments {
+            if segment.missing {
                 broken = true;
                 continue;
             }
-            let Some(init) = self.inits.get(piece.init) else {
+            let Some(init) = self.inits.get(segment.init) else {
                 continue;
             };
-            if told.is_some() && (broken || told != Some(piece.init)) {
+            if current_init.is_some() && (broken || current_init != Some(segment.init)) {
                 text.push_str("#EXT-X-DISCONTINUITY\n");
             }
-            if told != Some(piece.init) {
+            if current_init != Some(segment.init) {
                 let _ = writeln!(text, "#EXT-X-MAP:URI=\"{}\"", init.name);
             }
-            (told, broken) = (Some(piece.init), false);
-            let (seconds, micros) = (piece.duration_us / 1_000_000, piece.duration_us % 1_000_000);
-            let _ = writeln!(text, "#EXTINF:{seconds}.{micros:06},\n{}", piece.name);
+            (current_init, broken) = (Some(segment.init), false);
+            let (seconds, micros) = (segment.duration_us / 1_000_000, segment.duration_us % 1_000_000);
+            let _ = writeln!(text, "#EXTINF:{seconds}.{micros:06},\n{}", segment.name);
         }
         if whole {
             text.push_str("#EXT-X-ENDLIST\n");
@@ -308,37 +311,37 @@ pub(crate) struct Part {
 
 impl Recording {
     /// Finds a file by name among these segments and their initialization segments.
-    pub(crate) fn part(&self, pieces: &[&Piece], name: &str) -> Option<Part> {
-        let piece = pieces.iter().find(|piece| piece.name == name && !piece.missing);
-        let used = |n: usize| pieces.iter().any(|piece| piece.init == n);
+    pub(crate) fn part(&self, segments: &[&Segment], name: &str) -> Option<Part> {
+        let segment = segments.iter().find(|segment| segment.name == name && !segment.missing);
+        let used = |n: usize| segments.iter().any(|segment| segment.init == n);
         let init = || {
             self.inits
                 .iter()
                 .enumerate()
                 .find(|(n, init)| init.name == name && used(*n))
         };
-        piece.map(|piece| piece.part()).or_else(|| Some(init()?.1.part()))
+        segment.map(|segment| segment.part()).or_else(|| Some(init()?.1.part()))
     }
 
     /// The parts of one MP4 file: initialization segment, optional metadata, then media segments. `None` if the tracks
     /// change.
-    pub(crate) fn joined(&self, pieces: &[&Piece], label: Option<Part>) -> Option<Vec<Part>> {
-        let there: Vec<&&Piece> = pieces.iter().filter(|piece| !piece.missing).collect();
-        let init = there.first()?.init;
-        let one = there.iter().all(|piece| piece.init == init);
-        let init = self.inits.get(init).filter(|_| one)?.part();
+    pub(crate) fn single_file(&self, segments: &[&Segment], label: Option<Part>) -> Option<Vec<Part>> {
+        let stored: Vec<&&Segment> = segments.iter().filter(|segment| !segment.missing).collect();
+        let init = stored.first()?.init;
+        let recording = stored.iter().all(|segment| segment.init == init);
+        let init = self.inits.get(init).filter(|_| recording)?.part();
         Some(
             [init]
                 .into_iter()
                 .chain(label)
-                .chain(there.into_iter().map(|piece| piece.part()))
+                .chain(stored.into_iter().map(|segment| segment.part()))
                 .collect(),
         )
     }
 }
 
 /// Maps a byte range of the concatenated parts to ranges of the individual parts.
-pub(crate) fn across(parts: &[Part], range: Range<u64>) -> Vec<(Source, Range<u64>)> {
+pub(crate) fn split_range(parts: &[Part], range: Range<u64>) -> Vec<(Source, Range<u64>)> {
     let mut found = Vec::new();
     let mut begins = 0;
     for part in parts {
@@ -354,40 +357,40 @@ pub(crate) fn across(parts: &[Part], range: Range<u64>) -> Vec<(Source, Range<u6
 
 /// A parsed `Range` header (RFC 9110, section 14.2).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
+pub(crate) enum RangeRequest {
     /// No range, or one that the server may ignore.
     Whole,
     /// A satisfiable range.
     Part(Range<u64>),
     /// A range beyond the end of the file.
-    None,
+    Unsatisfiable,
 }
 
 /// Parses a `Range` header for a file of `size` bytes.
-pub(crate) fn asked(range: Option<&str>, size: u64) -> Asked {
+pub(crate) fn parse_range(range: Option<&str>, size: u64) -> RangeRequest {
     let number = |text: &str| -> Option<u64> { text.parse().ok().filter(|_| text.bytes().all(|b| b.is_ascii_digit())) };
-    let one = range.and_then(|text| text.strip_prefix("bytes="));
-    let Some((first, last)) = one.and_then(|one| one.split_once('-')) else {
-        return Asked::Whole;
+    let recording = range.and_then(|text| text.strip_prefix("bytes="));
+    let Some((first, last)) = recording.and_then(|recording| recording.split_once('-')) else {
+        return RangeRequest::Whole;
     };
     let (from, until) = match (first, last) {
         ("", last) => match number(last) {
             Some(count) => (size.saturating_sub(count), if count == 0 { 0 } else { size }),
-            None => return Asked::Whole,
+            None => return RangeRequest::Whole,
         },
         (first, "") => match number(first) {
             Some(first) => (first, size),
-            None => return Asked::Whole,
+            None => return RangeRequest::Whole,
         },
         (first, last) => match (number(first), number(last)) {
             (Some(first), Some(last)) if first <= last => (first, last.saturating_add(1).min(size)),
-            _ => return Asked::Whole,
+            _ => return RangeRequest::Whole,
         },
     };
     if from < until {
-        Asked::Part(from..until)
+        RangeRequest::Part(from..until)
     } else {
-        Asked::None
+        RangeRequest::Unsatisfiable
     }
 }
 

@@ -34,7 +34,7 @@ fn entry(kind: &[u8; 4], text: &str) -> Vec<u8> {
 }
 
 /// Builds the `meta` box. Deterministic, so that the ETag is the same on every node.
-pub(crate) fn label(title: &str, facts: &str) -> Part {
+pub(crate) fn metadata_box(title: &str, facts: &str) -> Part {
     let list = boxed(b"ilst", &[&entry(TITLE, title), &entry(COMMENT, facts)]);
     let bytes = boxed(b"meta", &[VERSION, &boxed(b"hdlr", &[HANDLER]), &list]);
     Part {

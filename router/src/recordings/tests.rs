@@ -7,8 +7,8 @@ use auction::Id;
 const S: u64 = 1_000_000;
 
 /// Four-second segments from wall second 100, each with a mark. Shard time is 0 at wall second 90.
-fn recording(pieces: u64) -> Recording {
-    let piece = |n: u64| Piece {
+fn recording(segments: u64) -> Recording {
+    let segment = |n: u64| Segment {
         name: format!("{:06}.m4s", n + 1),
         init: 0,
         start_us: (100 + 4 * n) * S,
@@ -33,7 +33,7 @@ fn recording(pieces: u64) -> Recording {
             bytes: 10,
             sha256: String::new(),
         }],
-        pieces: (0..pieces).map(piece).collect(),
+        pieces: (0..segments).map(segment).collect(),
     }
 }
 
@@ -54,61 +54,61 @@ fn event(ct_s: u64, kind: EventKind) -> Event {
 }
 
 /// A timeline in seconds of shard time. Stalls are given as (second, duration in ms).
-fn show(open: Option<u64>, held: &[(u64, u64)], close: Option<u64>) -> Show {
+fn timeline(open: Option<u64>, held: &[(u64, u64)], close: Option<u64>) -> Timeline {
     let outcome = Outcome::Sold;
     let held = held.iter().map(|(at, dms)| event(*at, EventKind::Held { dms: *dms }));
     let close = close.map(|at| event(at, EventKind::Close { outcome }));
     let events: Vec<Event> = held.chain(close).collect();
-    Show {
+    Timeline {
         open: open.map(|at| Stamp(at * 1_000)),
-        ..Show::of(&events)
+        ..Timeline::of(&events)
     }
 }
 
-fn numbers(pieces: &[&Piece]) -> Vec<u32> {
-    let number = |piece: &&Piece| piece.name[..6].parse().unwrap();
-    pieces.iter().map(number).collect()
+fn numbers(segments: &[&Segment]) -> Vec<u32> {
+    let number = |segment: &&Segment| segment.name[..6].parse().unwrap();
+    segments.iter().map(number).collect()
 }
 
 #[test]
-fn the_public_sees_what_it_could_have_seen_live() {
+fn only_segments_of_the_open_auction_are_public() {
     #[track_caller]
-    fn check(show: Show, expect: &[u32]) {
+    fn check(show: Timeline, expect: &[u32]) {
         assert_eq!(numbers(&recording(6).public(&show)), expect, "{show:?}");
     }
     // Stamp 10 s is the recording's first second, 34 s its last.
-    check(show(None, &[], None), &[]);
-    check(show(Some(0), &[], None), &[1, 2, 3, 4, 5, 6]);
-    check(show(Some(10), &[], None), &[1, 2, 3, 4, 5, 6]);
-    check(show(Some(11), &[], None), &[2, 3, 4, 5, 6]);
-    check(show(Some(11), &[], Some(20)), &[2, 3, 4]);
-    check(show(Some(34), &[], Some(50)), &[]);
+    check(timeline(None, &[], None), &[]);
+    check(timeline(Some(0), &[], None), &[1, 2, 3, 4, 5, 6]);
+    check(timeline(Some(10), &[], None), &[1, 2, 3, 4, 5, 6]);
+    check(timeline(Some(11), &[], None), &[2, 3, 4, 5, 6]);
+    check(timeline(Some(11), &[], Some(20)), &[2, 3, 4]);
+    check(timeline(Some(34), &[], Some(50)), &[]);
     // An auction that closed before this stream began.
-    check(show(Some(1), &[], Some(2)), &[]);
+    check(timeline(Some(1), &[], Some(2)), &[]);
     // Before the first mark, time is counted backwards, including stalls.
-    check(show(Some(11), &[(12, 1_000)], None), &[1, 2, 3, 4, 5, 6]);
+    check(timeline(Some(11), &[(12, 1_000)], None), &[1, 2, 3, 4, 5, 6]);
 }
 
 #[test]
-fn a_clock_that_stood_before_the_opening_shows_no_rehearsal() {
+fn a_stall_before_the_opening_exposes_no_rehearsal() {
     let mut recording = recording(6);
     // The shard clock was idle, so the auction opens at wall second 113.
-    for (piece, ms) in recording
+    for (segment, ms) in recording
         .pieces
         .iter_mut()
         .zip([9_900, 9_900, 9_900, 12_000, 16_000, 20_000])
     {
-        piece.mark.as_mut().unwrap().stamp = Stamp(ms);
+        segment.mark.as_mut().unwrap().stamp = Stamp(ms);
     }
-    assert_eq!(numbers(&recording.public(&show(Some(10), &[], None))), [5, 6]);
+    assert_eq!(numbers(&recording.public(&timeline(Some(10), &[], None))), [5, 6]);
 }
 
 #[test]
-fn a_clip_has_the_close_in_it_also_where_the_clock_stood() {
+fn a_clip_contains_the_close_despite_stalls() {
     #[track_caller]
     fn check(held: &[(u64, u64)], close: u64, moment_s: u64, expect: &[u32]) {
         let recording = recording(6);
-        let clip = recording.clip(&show(Some(10), held, Some(close)), 0).unwrap();
+        let clip = recording.clip(&timeline(Some(10), held, Some(close)), 0).unwrap();
         let got = (clip.moment_us, numbers(&clip.pieces), clip.whole);
         assert_eq!(got, (moment_s * S, expect.to_vec(), true), "{held:?} {close}");
     }
@@ -120,49 +120,49 @@ fn a_clip_has_the_close_in_it_also_where_the_clock_stood() {
 }
 
 #[test]
-fn a_recording_without_that_moment_has_no_clip() {
+fn a_recording_that_misses_the_close_has_no_clip() {
     let all = recording(6);
     let without_marks = |mut recording: Recording| {
-        recording.pieces.iter_mut().for_each(|piece| piece.mark = None);
+        recording.pieces.iter_mut().for_each(|segment| segment.mark = None);
         recording
     };
-    assert_eq!(all.clip(&show(Some(10), &[], None), 0), None, "not closed");
+    assert_eq!(all.clip(&timeline(Some(10), &[], None), 0), None, "not closed");
     assert_eq!(
-        all.clip(&show(Some(10), &[], Some(60)), 0),
+        all.clip(&timeline(Some(10), &[], Some(60)), 0),
         None,
         "the stream ended long before"
     );
-    assert_eq!(all.clip(&show(Some(1), &[], Some(5)), 0), None, "it began later");
+    assert_eq!(all.clip(&timeline(Some(1), &[], Some(5)), 0), None, "it began later");
     assert_eq!(
-        without_marks(all).clip(&show(Some(10), &[], Some(30)), 0),
+        without_marks(all).clip(&timeline(Some(10), &[], Some(30)), 0),
         None,
         "no clock"
     );
 }
 
 #[test]
-fn a_recording_is_live_until_it_says_otherwise_or_falls_silent() {
+fn a_recording_is_live_until_it_completes_or_times_out() {
     // complete, broken off, seconds after the last piece
     for (complete, broken_off, quiet_s, expect) in [
-        (false, false, 5, Standing::Live),
-        (false, false, 60, Standing::BrokenOff),
-        (true, true, 5, Standing::BrokenOff),
-        (true, false, 60, Standing::Whole),
+        (false, false, 5, RecordingStatus::Live),
+        (false, false, 60, RecordingStatus::BrokenOff),
+        (true, true, 5, RecordingStatus::BrokenOff),
+        (true, false, 60, RecordingStatus::Whole),
     ] {
         let recording = Recording {
             complete,
             broken_off,
             ..recording(1)
         };
-        assert_eq!(recording.standing((104 + quiet_s) * S), expect);
+        assert_eq!(recording.status((104 + quiet_s) * S), expect);
     }
 }
 
 #[test]
-fn a_playlist_names_what_is_there() {
+fn a_playlist_skips_missing_segments() {
     let mut recording = recording(3);
     recording.pieces[1].missing = true;
-    let all: Vec<&Piece> = recording.pieces.iter().collect();
+    let all: Vec<&Segment> = recording.pieces.iter().collect();
     let head = "#EXTM3U\n#EXT-X-VERSION:7\n#EXT-X-TARGETDURATION:4\n#EXT-X-PLAYLIST-TYPE:";
     let body = "\n#EXT-X-INDEPENDENT-SEGMENTS\n#EXT-X-MAP:URI=\"init-0.mp4\"\n#EXTINF:4.000000,\n000001.m4s\n\
                 #EXT-X-DISCONTINUITY\n#EXTINF:4.000000,\n000003.m4s\n";
@@ -174,11 +174,11 @@ fn a_playlist_names_what_is_there() {
 }
 
 #[test]
-fn pieces_make_one_file_of_which_any_range_can_be_read() {
+fn segments_join_into_one_file_with_range_support() {
     let mut recording = recording(3);
     let all = |recording: &Recording| {
-        let pieces: Vec<&Piece> = recording.pieces.iter().collect();
-        recording.joined(&pieces, None)
+        let segments: Vec<&Segment> = recording.pieces.iter().collect();
+        recording.single_file(&segments, None)
     };
     recording.pieces[1].missing = true;
     let parts = all(&recording).unwrap();
@@ -186,7 +186,7 @@ fn pieces_make_one_file_of_which_any_range_can_be_read() {
     fn check(parts: &[Part], range: Range<u64>, expect: &[(&str, Range<u64>)]) {
         let stored = |(name, part): &(&str, Range<u64>)| (Source::Stored(name.to_string()), part.clone());
         let expect: Vec<_> = expect.iter().map(stored).collect();
-        assert_eq!(across(parts, range), expect);
+        assert_eq!(split_range(parts, range), expect);
     }
     let [init, first, third] = ["init-0.mp4", "000001.m4s", "000003.m4s"];
     check(&parts, 0..2_010, &[(init, 0..10), (first, 0..1_000), (third, 0..1_000)]);
@@ -210,19 +210,19 @@ fn made(part: &Part) -> &[u8] {
 fn inside<'a>(mut boxes: &'a [u8], kind: &[u8; 4]) -> &'a [u8] {
     loop {
         let length = u32::from_be_bytes(boxes[..4].try_into().unwrap()) as usize;
-        let (one, rest) = boxes.split_at(length);
-        if &one[4..8] == kind {
-            return &one[8..];
+        let (recording, rest) = boxes.split_at(length);
+        if &recording[4..8] == kind {
+            return &recording[8..];
         }
         boxes = rest;
     }
 }
 
 #[test]
-fn a_label_is_read_back_as_title_and_comment() {
+fn metadata_parses_as_title_and_comment() {
     #[track_caller]
     fn check(title: &str, facts: &str) {
-        let label = label(title, facts);
+        let label = metadata_box(title, facts);
         let bytes = made(&label);
         assert_eq!(label.bytes, bytes.len() as u64);
         // Skip the version of `meta`, and the type and locale of each value.
@@ -231,7 +231,7 @@ fn a_label_is_read_back_as_title_and_comment() {
         let text = |kind| &inside(inside(inside(meta, b"ilst"), kind), b"data")[8..];
         assert_eq!(text(b"\xa9nam"), title.as_bytes());
         assert_eq!(text(b"\xa9cmt"), facts.as_bytes());
-        assert_eq!(super::label(title, facts), label, "the same each time");
+        assert_eq!(super::metadata_box(title, facts), label, "the same each time");
     }
     check("Tea", r#"{"price":1000}"#);
     check("차 한 잔", "{}");
@@ -240,12 +240,12 @@ fn a_label_is_read_back_as_title_and_comment() {
 }
 
 #[test]
-fn a_label_stands_after_the_tracks_and_any_range_of_it_can_be_read() {
+fn metadata_follows_the_init_segment_and_supports_ranges() {
     let recording = recording(2);
-    let pieces: Vec<&Piece> = recording.pieces.iter().collect();
-    let label = label("Tea", "{}");
+    let segments: Vec<&Segment> = recording.pieces.iter().collect();
+    let label = metadata_box("Tea", "{}");
     let long = label.bytes;
-    let parts = recording.joined(&pieces, Some(label.clone())).unwrap();
+    let parts = recording.single_file(&segments, Some(label.clone())).unwrap();
     let check = |range: Range<u64>, expect: &[(&str, Range<u64>)]| {
         let name = |source| match source {
             Source::Stored(name) => name,
@@ -254,7 +254,7 @@ fn a_label_stands_after_the_tracks_and_any_range_of_it_can_be_read() {
                 "label".to_owned()
             }
         };
-        let got: Vec<_> = across(&parts, range.clone())
+        let got: Vec<_> = split_range(&parts, range.clone())
             .into_iter()
             .map(|(source, part)| (name(source), part))
             .collect();
@@ -277,21 +277,21 @@ fn a_label_stands_after_the_tracks_and_any_range_of_it_can_be_read() {
 }
 
 #[test]
-fn ranges_are_read_as_players_write_them() {
+fn range_headers_are_parsed() {
     #[track_caller]
-    fn check(text: &str, expect: Asked) {
-        assert_eq!(asked(Some(text), 100), expect, "{text}");
+    fn check(text: &str, expect: RangeRequest) {
+        assert_eq!(parse_range(Some(text), 100), expect, "{text}");
     }
-    check("bytes=0-", Asked::Part(0..100));
-    check("bytes=10-19", Asked::Part(10..20));
-    check("bytes=90-200", Asked::Part(90..100));
-    check("bytes=-7", Asked::Part(93..100));
-    check("bytes=-700", Asked::Part(0..100));
-    check("bytes=100-", Asked::None);
-    check("bytes=-0", Asked::None);
-    check("bytes=5-2", Asked::Whole);
-    check("bytes=0-1,5-6", Asked::Whole);
-    check("bytes=+1-2", Asked::Whole);
-    check("lines=0-1", Asked::Whole);
-    assert_eq!(asked(None, 100), Asked::Whole);
+    check("bytes=0-", RangeRequest::Part(0..100));
+    check("bytes=10-19", RangeRequest::Part(10..20));
+    check("bytes=90-200", RangeRequest::Part(90..100));
+    check("bytes=-7", RangeRequest::Part(93..100));
+    check("bytes=-700", RangeRequest::Part(0..100));
+    check("bytes=100-", RangeRequest::Unsatisfiable);
+    check("bytes=-0", RangeRequest::Unsatisfiable);
+    check("bytes=5-2", RangeRequest::Whole);
+    check("bytes=0-1,5-6", RangeRequest::Whole);
+    check("bytes=+1-2", RangeRequest::Whole);
+    check("lines=0-1", RangeRequest::Whole);
+    assert_eq!(parse_range(None, 100), RangeRequest::Whole);
 }

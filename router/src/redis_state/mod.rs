@@ -19,10 +19,10 @@ pub(crate) use sync::run;
 use crate::{
     auth::wall_ms,
     metrics,
-    ports::{ChatAct, ChatLine},
+    ports::{ChatEvent, ChatLine},
 };
 use auction::{AuctionId, Id};
-use connection::Wire;
+use connection::RedisConnection;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use placement::NodeId;
@@ -38,27 +38,27 @@ use tokio::{
     time,
 };
 
-const PATIENCE: Duration = Duration::from_millis(500);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Capacity of the chat write queue. Further writes are dropped.
-const WAITING_MAX: usize = 4_096;
+const QUEUE_CAPACITY: usize = 4_096;
 /// How often low-priority writes check for space in the queue.
-const PAUSE: Duration = Duration::from_millis(10);
-const TOGETHER: usize = 64;
+const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(10);
+const WRITE_BATCH: usize = 64;
 /// Messages kept per auction, and their TTL after the last write.
-const LINES: i64 = 200;
-const LINES_S: u64 = 86_400;
+const HISTORY_LEN: i64 = 200;
+const HISTORY_TTL_S: u64 = 86_400;
 /// TTL of an edge's viewer count.
-pub(crate) const WATCHING_MS: u64 = 7_000;
+pub(crate) const PRESENCE_TTL_MS: u64 = 7_000;
 /// TTL of an auction's unique viewer estimate.
-const CAME_S: u64 = 30 * 86_400;
+const UNIQUE_VIEWERS_TTL_S: u64 = 30 * 86_400;
 /// How long revocations are kept. No registered user's access token lasts longer.
-const DENIED_MS: u64 = 86_400_000;
+const REVOCATION_TTL_MS: u64 = 86_400_000;
 /// Revocations per pipeline.
-const PEOPLE: usize = 1_000;
+const REVOCATION_BATCH: usize = 1_000;
 
 /// Adds usage to a key's shared debt and returns the total. As in GCRA, the key stores the server time at which the
 /// bucket is full again. Both values are in microseconds of refill time.
-static OWE: LazyLock<Script> = LazyLock::new(|| {
+static ADD_DEBT: LazyLock<Script> = LazyLock::new(|| {
     Script::new(
         "local t = redis.call('TIME')
          local now = t[1] * 1000000 + t[2]
@@ -70,7 +70,7 @@ static OWE: LazyLock<Script> = LazyLock::new(|| {
 
 /// A chat message as stored in Redis, after its sort key.
 #[derive(Serialize, Deserialize)]
-struct Kept {
+struct StoredMessage {
     from: String,
     name: String,
     id: String,
@@ -82,99 +82,106 @@ struct Kept {
 }
 
 /// Chat messages or deletions to write for one auction.
-pub(crate) type Word = (AuctionId, Vec<ChatLine>);
+pub(crate) type ChatWrite = (AuctionId, Vec<ChatLine>);
 
 struct Inner {
-    wire: Wire,
+    connection: RedisConnection,
     /// The last error, while Redis is failing.
-    ails: Mutex<Option<String>>,
+    last_error: Mutex<Option<String>>,
     /// Counts recoveries.
-    returns: watch::Sender<u64>,
-    words: mpsc::Sender<Word>,
+    recoveries: watch::Sender<u64>,
+    chat_writes: mpsc::Sender<ChatWrite>,
 }
 
 /// A handle to the state shared in Redis. Cheap to clone. The default has no Redis and does nothing.
 #[derive(Clone, Default)]
-pub struct Commons(Option<Arc<Inner>>);
+pub struct RedisState(Option<Arc<Inner>>);
 
 /// An auction's audience across all edges.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Watched {
+pub(crate) struct ViewerCounts {
     /// Open subscriptions.
     pub(crate) viewers: u64,
     /// Estimated unique viewers so far.
     pub(crate) came: u64,
 }
 
-impl Commons {
+impl RedisState {
     /// Connects lazily to `redis://[[USER]:PASSWORD@]HOST:PORT[/DB]` (`rediss://` for TLS), or to a Redis Cluster given
     /// as a comma-separated list of such URLs.
     ///
     /// # Errors
     /// If a URL is invalid.
-    pub fn open(urls: &str) -> Result<Commons, String> {
-        let (words, heard) = mpsc::channel(WAITING_MAX);
+    pub fn open(urls: &str) -> Result<RedisState, String> {
+        let (chat_writes, receiver) = mpsc::channel(QUEUE_CAPACITY);
         // Drop the error, which may quote a password.
-        let wire = Wire::open(urls).map_err(|_| "no address of a Redis".to_owned())?;
+        let connection = RedisConnection::open(urls).map_err(|_| "not a valid Redis URL".to_owned())?;
         let inner = Arc::new(Inner {
-            wire,
-            ails: Mutex::new(None),
-            returns: watch::Sender::new(0),
-            words,
+            connection,
+            last_error: Mutex::new(None),
+            recoveries: watch::Sender::new(0),
+            chat_writes,
         });
-        tokio::spawn(keep(Arc::downgrade(&inner), heard));
-        Ok(Commons(Some(inner)))
+        tokio::spawn(write_chat_history(Arc::downgrade(&inner), receiver));
+        Ok(RedisState(Some(inner)))
     }
 
     /// A warning for operators while a configured Redis is failing.
     #[must_use]
-    pub fn ails(&self) -> Option<String> {
-        let ails = self.0.as_ref()?.ails.lock();
-        let why = ails.as_deref()?;
-        let missing = "each node limits for itself, and a new leader's chat begins empty";
-        Some(format!("redis gives no answer ({why}): {missing}"))
+    pub fn warning(&self) -> Option<String> {
+        let last_error = self.0.as_ref()?.last_error.lock();
+        let why = last_error.as_deref()?;
+        let effect = "rate limits are per node, and a new leader's chat starts empty";
+        Some(format!("redis gives no answer ({why}): {effect}"))
     }
 
-    pub(crate) fn is_there(&self) -> bool {
+    pub(crate) fn is_configured(&self) -> bool {
         self.0.is_some()
     }
 
     /// Whether Redis is configured and its last request succeeded.
-    pub(crate) fn answers(&self) -> bool {
-        self.0.as_ref().is_some_and(|inner| inner.ails.lock().is_none())
+    pub(crate) fn is_healthy(&self) -> bool {
+        self.0.as_ref().is_some_and(|inner| inner.last_error.lock().is_none())
     }
 
     /// Changes after each outage, in which data may have been lost. `None` without Redis.
-    pub(crate) fn returns(&self) -> Option<watch::Receiver<u64>> {
-        Some(self.0.as_ref()?.returns.subscribe())
+    pub(crate) fn recoveries(&self) -> Option<watch::Receiver<u64>> {
+        Some(self.0.as_ref()?.recoveries.subscribe())
     }
 
     /// Queues a message or a deletion for the history that the next leader loads.
-    pub(crate) fn said(&self, auction: &AuctionId, line: &ChatLine) {
+    pub(crate) fn save_message(&self, auction: &AuctionId, line: &ChatLine) {
         if let Some(inner) = &self.0
-            && inner.words.try_send((auction.clone(), vec![line.clone()])).is_err()
+            && inner
+                .chat_writes
+                .try_send((auction.clone(), vec![line.clone()]))
+                .is_err()
         {
-            metrics::commons_failed("chat");
+            metrics::redis_error("chat");
         }
     }
 
     /// Reserves queue space for a low-priority write. Half of the queue stays free for live messages.
-    pub(crate) async fn reserve(&self) -> Option<mpsc::Permit<'_, Word>> {
-        let words = &self.0.as_ref()?.words;
-        while words.capacity() <= WAITING_MAX / 2 {
-            time::sleep(PAUSE).await;
+    pub(crate) async fn reserve(&self) -> Option<mpsc::Permit<'_, ChatWrite>> {
+        let chat_writes = &self.0.as_ref()?.chat_writes;
+        while chat_writes.capacity() <= QUEUE_CAPACITY / 2 {
+            time::sleep(QUEUE_POLL_INTERVAL).await;
         }
-        words.reserve().await.ok()
+        chat_writes.reserve().await.ok()
     }
 
     /// Loads the chat history that leaders before `epoch` saved, oldest first.
     pub(crate) async fn recent(&self, auction: &AuctionId, epoch: u64) -> Vec<ChatLine> {
         let Some(inner) = &self.0 else { return Vec::new() };
         let key = lines_key(auction);
-        let mut ask = redis::cmd("ZRANGE");
-        ask.arg(&key).arg(-LINES).arg(-1);
-        let found: Option<Vec<String>> = inner.cmd("chat", &ask).await;
-        let mut lines: Vec<ChatLine> = found.iter().flatten().filter_map(|kept| line(kept)).collect();
+        let mut request = redis::cmd("ZRANGE");
+        request.arg(&key).arg(-HISTORY_LEN).arg(-1);
+        let found: Option<Vec<String>> = inner.cmd("chat", &request).await;
+        let mut lines: Vec<ChatLine> = found
+            .iter()
+            .flatten()
+            .filter_map(|stored| decode_message(stored))
+            .collect();
         // Epochs restart after a restore, so history from a later epoch belongs to a discarded timeline.
         if lines.last().is_some_and(|line| line.chat_epoch >= epoch) {
             let _: Option<u64> = inner.cmd("chat", redis::cmd("DEL").arg(&key)).await;
@@ -184,27 +191,31 @@ impl Commons {
     }
 
     /// Adds usage worth `taken_us` of refill time and returns the total debt across all edges.
-    async fn owe(&self, kind: &str, who: &str, taken_us: u64) -> Option<u64> {
+    async fn add_debt(&self, kind: &str, who: &str, taken_us: u64) -> Option<u64> {
         let inner = self.0.as_ref()?;
-        let mut wire = inner.wire.clone();
-        let mut ask = OWE.key(format!("rushroom:limit:{kind}:{who}"));
-        ask.arg(taken_us);
-        inner.ask("limits", ask.invoke_async(&mut wire)).await
+        let mut connection = inner.connection.clone();
+        let mut request = ADD_DEBT.key(format!("rushroom:limit:{kind}:{who}"));
+        request.arg(taken_us);
+        inner.request("limits", request.invoke_async(&mut connection)).await
     }
 
     /// Publishes revocations as pairs of user and latest revoked expiry.
-    pub(crate) async fn deny(&self, people: &[(Id, u64)]) {
+    pub(crate) async fn publish_revocations(&self, people: &[(Id, u64)]) {
         let Some(inner) = &self.0 else { return };
         let now_ms = wall_ms();
-        for some in people.chunks(PEOPLE) {
-            let mut told = redis::pipe();
-            let past = now_ms.saturating_sub(DENIED_MS);
-            told.cmd("ZREMRANGEBYSCORE").arg(DENIED).arg("-inf").arg(past).ignore();
-            told.cmd("ZADD").arg(DENIED).ignore();
-            for (person, until_ms) in some {
-                told.arg(now_ms).arg(format!("{until_ms} {person}"));
+        for batch in people.chunks(REVOCATION_BATCH) {
+            let mut pipe = redis::pipe();
+            let past = now_ms.saturating_sub(REVOCATION_TTL_MS);
+            pipe.cmd("ZREMRANGEBYSCORE")
+                .arg(REVOCATIONS_KEY)
+                .arg("-inf")
+                .arg(past)
+                .ignore();
+            pipe.cmd("ZADD").arg(REVOCATIONS_KEY).ignore();
+            for (person, until_ms) in batch {
+                pipe.arg(now_ms).arg(format!("{until_ms} {person}"));
             }
-            let done: Option<()> = inner.pipe("denied", &told).await;
+            let done: Option<()> = inner.pipe("denied", &pipe).await;
             if done.is_none() {
                 return;
             }
@@ -212,42 +223,49 @@ impl Commons {
     }
 
     /// Fetches the revocations published after `since_ms`, and the time of the latest one.
-    async fn denied(&self, since_ms: u64) -> Option<(Vec<(Id, u64)>, u64)> {
-        let mut ask = redis::cmd("ZRANGEBYSCORE");
-        ask.arg(DENIED)
+    async fn fetch_revocations(&self, since_ms: u64) -> Option<(Vec<(Id, u64)>, u64)> {
+        let mut request = redis::cmd("ZRANGEBYSCORE");
+        request
+            .arg(REVOCATIONS_KEY)
             .arg(format!("({since_ms}"))
             .arg("+inf")
             .arg("WITHSCORES");
-        let found: Vec<(String, f64)> = self.0.as_ref()?.cmd("denied", &ask).await?;
-        let told_ms = found.last().map_or(since_ms, |(_, told_ms)| *told_ms as u64);
-        let person = |(told, _): &(String, f64)| {
-            let (until_ms, person) = told.split_once(' ')?;
+        let found: Vec<(String, f64)> = self.0.as_ref()?.cmd("denied", &request).await?;
+        let published_ms = found.last().map_or(since_ms, |(_, published_ms)| *published_ms as u64);
+        let person = |(member, _): &(String, f64)| {
+            let (until_ms, person) = member.split_once(' ')?;
             Some((Id::parse(person)?, until_ms.parse().ok()?))
         };
-        Some((found.iter().filter_map(person).collect(), told_ms))
+        Some((found.iter().filter_map(person).collect(), published_ms))
     }
 
     /// Publishes this node's viewer count and new viewers, and returns the totals over `nodes`.
-    async fn watching(
+    async fn sync_viewers(
         &self,
         auction: &AuctionId,
         (me, here): (NodeId, usize),
         nodes: &[NodeId],
         came: &[u64],
-    ) -> Option<Watched> {
+    ) -> Option<ViewerCounts> {
         // The hash tag keeps an auction's keys in one cluster slot.
         let key = |what: &str| format!("rushroom:{{{auction}}}:{what}");
-        let mut ask = redis::pipe();
-        let (mine, all) = (key(&format!("watching:{}", me.0)), key("came"));
-        ask.cmd("SET").arg(mine).arg(here).arg("PX").arg(WATCHING_MS).ignore();
+        let mut request = redis::pipe();
+        let (own_key, all) = (key(&format!("watching:{}", me.0)), key("came"));
+        request
+            .cmd("SET")
+            .arg(own_key)
+            .arg(here)
+            .arg("PX")
+            .arg(PRESENCE_TTL_MS)
+            .ignore();
         if !came.is_empty() {
-            ask.cmd("PFADD").arg(&all).arg(came).ignore();
-            ask.cmd("EXPIRE").arg(&all).arg(CAME_S).ignore();
+            request.cmd("PFADD").arg(&all).arg(came).ignore();
+            request.cmd("EXPIRE").arg(&all).arg(UNIQUE_VIEWERS_TTL_S).ignore();
         }
         let numbers: Vec<String> = nodes.iter().map(|node| key(&format!("watching:{}", node.0))).collect();
-        ask.cmd("MGET").arg(numbers).cmd("PFCOUNT").arg(&all);
-        let (each, came): (Vec<Option<u64>>, u64) = self.0.as_ref()?.pipe("viewers", &ask).await?;
-        Some(Watched {
+        request.cmd("MGET").arg(numbers).cmd("PFCOUNT").arg(&all);
+        let (each, came): (Vec<Option<u64>>, u64) = self.0.as_ref()?.pipe("viewers", &request).await?;
+        Some(ViewerCounts {
             viewers: each.into_iter().flatten().sum(),
             came,
         })
@@ -255,7 +273,7 @@ impl Commons {
 }
 
 /// A sorted set scored by publication time, so that a revocation published late is still fetched.
-const DENIED: &str = "rushroom:denied";
+const REVOCATIONS_KEY: &str = "rushroom:denied";
 
 /// A sorted set in lexicographic order, so that the order of writes does not matter.
 fn lines_key(auction: &AuctionId) -> String {
@@ -263,12 +281,12 @@ fn lines_key(auction: &AuctionId) -> String {
 }
 
 /// Encodes a message's position so that it sorts lexicographically.
-fn place((chat_epoch, cseq): (u64, u64)) -> String {
+fn sort_key((chat_epoch, cseq): (u64, u64)) -> String {
     format!("{chat_epoch:016x}-{cseq:016x}")
 }
 
-fn kept(line: &ChatLine) -> String {
-    let kept = Kept {
+fn encode_message(line: &ChatLine) -> String {
+    let stored = StoredMessage {
         from: String::from(&line.from),
         name: line.name.clone(),
         id: String::from(&line.id),
@@ -276,89 +294,93 @@ fn kept(line: &ChatLine) -> String {
         loud: line.loud,
         at_ms: line.at_ms,
     };
-    let kept = serde_json::to_string(&kept).unwrap_or_default();
-    format!("{} {kept}", place((line.chat_epoch, line.cseq)))
+    let stored = serde_json::to_string(&stored).unwrap_or_default();
+    format!("{} {stored}", sort_key((line.chat_epoch, line.cseq)))
 }
 
-fn line(kept: &str) -> Option<ChatLine> {
-    let (place, kept) = kept.split_once(' ')?;
-    let (chat_epoch, cseq) = place.split_once('-')?;
-    let kept: Kept = serde_json::from_str(kept).ok()?;
+fn decode_message(stored: &str) -> Option<ChatLine> {
+    let (key_part, stored) = stored.split_once(' ')?;
+    let (chat_epoch, cseq) = key_part.split_once('-')?;
+    let stored: StoredMessage = serde_json::from_str(stored).ok()?;
     Some(ChatLine {
         chat_epoch: u64::from_str_radix(chat_epoch, 16).ok()?,
         cseq: u64::from_str_radix(cseq, 16).ok()?,
-        from: Id::parse(&kept.from)?,
-        name: kept.name,
-        id: Id::parse(&kept.id)?,
-        text: kept.text,
+        from: Id::parse(&stored.from)?,
+        name: stored.name,
+        id: Id::parse(&stored.id)?,
+        text: stored.text,
         act: None,
-        loud: kept.loud,
-        at_ms: kept.at_ms,
+        loud: stored.loud,
+        at_ms: stored.at_ms,
     })
 }
 
 impl Inner {
     async fn cmd<T: redis::FromRedisValue>(&self, what: &'static str, cmd: &Cmd) -> Option<T> {
-        let mut wire = self.wire.clone();
-        self.ask(what, cmd.query_async(&mut wire)).await
+        let mut connection = self.connection.clone();
+        self.request(what, cmd.query_async(&mut connection)).await
     }
 
     async fn pipe<T: redis::FromRedisValue>(&self, what: &'static str, pipe: &Pipeline) -> Option<T> {
-        let mut wire = self.wire.clone();
-        self.ask(what, pipe.query_async(&mut wire)).await
+        let mut connection = self.connection.clone();
+        self.request(what, pipe.query_async(&mut connection)).await
     }
 
     /// Runs a request with a timeout and tracks Redis's health. Only transitions are logged.
-    async fn ask<T>(&self, what: &'static str, answer: impl Future<Output = RedisResult<T>>) -> Option<T> {
-        let answer = match time::timeout(PATIENCE, answer).await {
-            Ok(answer) => answer.map_err(|error| error.to_string()),
-            Err(_) => Err("it hangs".to_owned()),
+    async fn request<T>(&self, what: &'static str, response: impl Future<Output = RedisResult<T>>) -> Option<T> {
+        let response = match time::timeout(RESPONSE_TIMEOUT, response).await {
+            Ok(response) => response.map_err(|error| error.to_string()),
+            Err(_) => Err("timed out".to_owned()),
         };
-        let mut ails = self.ails.lock();
-        match answer {
-            Ok(answer) => {
-                if ails.take().is_some() {
-                    tracing::info!("redis answers again");
-                    self.returns.send_modify(|times| *times += 1);
+        let mut last_error = self.last_error.lock();
+        match response {
+            Ok(response) => {
+                if last_error.take().is_some() {
+                    tracing::info!("Redis has recovered");
+                    self.recoveries.send_modify(|times| *times += 1);
                 }
-                Some(answer)
+                Some(response)
             }
             Err(why) => {
-                metrics::commons_failed(what);
-                if ails.is_none() {
-                    tracing::warn!(what, %why, "redis gives no answer: each node goes by what it knows itself");
+                metrics::redis_error(what);
+                if last_error.is_none() {
+                    tracing::warn!(what, %why, "Redis request failed; falling back to local state");
                 }
-                *ails = Some(why);
+                *last_error = Some(why);
                 None
             }
         }
     }
 
-    async fn write(&self, (auction, lines): &Word) {
-        let (key, mut told) = (lines_key(auction), redis::pipe());
+    async fn write(&self, (auction, lines): &ChatWrite) {
+        let (key, mut pipe) = (lines_key(auction), redis::pipe());
         for line in lines {
-            if let Some(ChatAct::Gone(gone)) = line.act {
+            if let Some(ChatEvent::Gone(deleted)) = line.act {
                 // The range of members that start with this position and a space. `!` follows the space in ASCII.
-                let (from, to) = (format!("[{} ", place(gone)), format!("({}!", place(gone)));
-                told.cmd("ZREMRANGEBYLEX").arg(&key).arg(from).arg(to).ignore();
+                let (from, to) = (format!("[{} ", sort_key(deleted)), format!("({}!", sort_key(deleted)));
+                pipe.cmd("ZREMRANGEBYLEX").arg(&key).arg(from).arg(to).ignore();
             } else {
-                told.cmd("ZADD").arg(&key).arg(0).arg(kept(line)).ignore();
+                pipe.cmd("ZADD").arg(&key).arg(0).arg(encode_message(line)).ignore();
             }
         }
-        told.cmd("ZREMRANGEBYRANK").arg(&key).arg(0).arg(-LINES - 1).ignore();
-        told.cmd("EXPIRE").arg(&key).arg(LINES_S).ignore();
-        let _: Option<()> = self.pipe("chat", &told).await;
+        pipe.cmd("ZREMRANGEBYRANK")
+            .arg(&key)
+            .arg(0)
+            .arg(-HISTORY_LEN - 1)
+            .ignore();
+        pipe.cmd("EXPIRE").arg(&key).arg(HISTORY_TTL_S).ignore();
+        let _: Option<()> = self.pipe("chat", &pipe).await;
     }
 }
 
 /// Writes queued chat messages in order, until the handle is dropped.
-async fn keep(inner: std::sync::Weak<Inner>, mut words: mpsc::Receiver<Word>) {
-    let mut some = Vec::with_capacity(TOGETHER);
-    while words.recv_many(&mut some, TOGETHER).await > 0 {
+async fn write_chat_history(inner: std::sync::Weak<Inner>, mut chat_writes: mpsc::Receiver<ChatWrite>) {
+    let mut batch = Vec::with_capacity(WRITE_BATCH);
+    while chat_writes.recv_many(&mut batch, WRITE_BATCH).await > 0 {
         let Some(inner) = inner.upgrade() else { return };
         // The requests share one connection, which preserves their order.
-        join_all(some.iter().map(|word| inner.write(word))).await;
-        some.clear();
+        join_all(batch.iter().map(|write| inner.write(write))).await;
+        batch.clear();
     }
 }
 

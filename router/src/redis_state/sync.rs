@@ -1,10 +1,10 @@
 //! The periodic task that synchronizes rate limits, revocations and viewer counts with Redis.
 
-use super::{Commons, Watched};
+use super::{RedisState, ViewerCounts};
 use crate::{
     auth::{Tokens, wall_ms},
-    edge::State,
-    util::rate_limit::{Buckets, Limits},
+    edge::AppState,
+    util::rate_limit::{RateLimits, TokenBuckets},
 };
 use auction::Id;
 use futures_util::{StreamExt, stream};
@@ -19,111 +19,119 @@ use std::{
 use tokio::{sync::watch, time};
 
 /// Interval of rate limit synchronization. A client can exceed its limit across edges for this long.
-const ROUND: Duration = Duration::from_millis(200);
+const SYNC_INTERVAL: Duration = Duration::from_millis(200);
 /// Revocations and viewer counts are synchronized once in this many rounds.
-const DENIED_EACH: u64 = 5;
-const VIEWERS_EACH: u64 = 10;
-const TOGETHER: usize = 64;
+const REVOCATION_ROUNDS: u64 = 5;
+const VIEWER_ROUNDS: u64 = 10;
+const MAX_CONCURRENT_REQUESTS: usize = 64;
 /// Tolerated clock skew between edges.
-const CLOCKS_MS: u64 = 5_000;
+const MAX_CLOCK_SKEW_MS: u64 = 5_000;
 
 /// Runs until the edge is dropped.
-pub(crate) async fn run(state: Weak<State>) {
-    let denials = state.upgrade().and_then(|state| Denials::new(&state.commons));
-    let Some(mut denials) = denials else { return };
-    let mut every = time::interval(ROUND);
-    every.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
+pub(crate) async fn run(state: Weak<AppState>) {
+    let revocations = state.upgrade().and_then(|state| RevocationSync::new(&state.redis));
+    let Some(mut revocations) = revocations else { return };
+    let mut interval = time::interval(SYNC_INTERVAL);
+    interval.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
     for round in 0_u64.. {
-        every.tick().await;
+        interval.tick().await;
         let Some(state) = state.upgrade() else { return };
-        limits(&state.commons, &state.limits).await;
-        if round.is_multiple_of(DENIED_EACH) {
-            denials.share(&state.commons, &state.tokens).await;
+        sync_limits(&state.redis, &state.limits).await;
+        if round.is_multiple_of(REVOCATION_ROUNDS) {
+            revocations.share(&state.redis, &state.tokens).await;
         }
-        if round.is_multiple_of(VIEWERS_EACH) {
-            viewers(&state).await;
+        if round.is_multiple_of(VIEWER_ROUNDS) {
+            sync_viewers(&state).await;
         }
     }
 }
 
 /// This edge's progress in exchanging revocations.
-pub(super) struct Denials {
+pub(super) struct RevocationSync {
     /// Publication time of the latest revocation fetched.
-    heard_ms: u64,
-    returns: watch::Receiver<u64>,
+    cursor_ms: u64,
+    recoveries: watch::Receiver<u64>,
 }
 
-impl Denials {
-    pub(super) fn new(commons: &Commons) -> Option<Denials> {
-        let returns = commons.returns()?;
-        Some(Denials { heard_ms: 0, returns })
+impl RevocationSync {
+    pub(super) fn new(redis_state: &RedisState) -> Option<RevocationSync> {
+        let recoveries = redis_state.recoveries()?;
+        Some(RevocationSync {
+            cursor_ms: 0,
+            recoveries,
+        })
     }
 
-    pub(super) async fn share(&mut self, commons: &Commons, tokens: &Tokens) {
+    pub(super) async fn share(&mut self, redis_state: &RedisState, tokens: &Tokens) {
         // Revocations made during an outage never reached Redis.
-        if self.returns.has_changed().unwrap_or_default() {
-            self.returns.mark_unchanged();
-            commons.deny(&tokens.denied()).await;
+        if self.recoveries.has_changed().unwrap_or_default() {
+            self.recoveries.mark_unchanged();
+            redis_state.publish_revocations(&tokens.revocations()).await;
         }
-        let since_ms = self.heard_ms.saturating_sub(CLOCKS_MS);
-        if let Some((found, told_ms)) = commons.denied(since_ms).await {
+        let since_ms = self.cursor_ms.saturating_sub(MAX_CLOCK_SKEW_MS);
+        if let Some((found, published_ms)) = redis_state.fetch_revocations(since_ms).await {
             found
                 .iter()
-                .for_each(|(person, until_ms)| tokens.deny(person, *until_ms));
+                .for_each(|(person, until_ms)| tokens.revoke(person, *until_ms));
             // Cap at the local time. A fast clock elsewhere would otherwise hide the revocations published until then.
-            self.heard_ms = told_ms.min(wall_ms()).max(self.heard_ms);
+            self.cursor_ms = published_ms.min(wall_ms()).max(self.cursor_ms);
         }
     }
 }
 
-async fn limits(commons: &Commons, limits: &Limits) {
+async fn sync_limits(redis_state: &RedisState, limits: &RateLimits) {
     let person = |id: &Id| id.as_str().to_owned();
     let address = |ip: &IpAddr| ip.to_string();
     tokio::join!(
-        share(commons, "bid", &limits.bids, person),
-        share(commons, "command", &limits.commands, person),
-        share(commons, "chat", &limits.chats, person),
-        share(commons, "guest", &limits.guests, address),
-        share(commons, "offer", &limits.offers, address),
-        share(commons, "names", &limits.names, address),
-        share(commons, "read", &limits.reads, address),
+        sync_limiter(redis_state, "bid", &limits.bids, person),
+        sync_limiter(redis_state, "command", &limits.commands, person),
+        sync_limiter(redis_state, "chat", &limits.chats, person),
+        sync_limiter(redis_state, "guest", &limits.guests, address),
+        sync_limiter(redis_state, "offer", &limits.offers, address),
+        sync_limiter(redis_state, "names", &limits.names, address),
+        sync_limiter(redis_state, "read", &limits.reads, address),
     );
 }
 
 /// Adds local usage to the shared debt and lowers the local buckets by the total.
-async fn share<K: Hash + Eq + Clone>(
-    commons: &Commons,
+async fn sync_limiter<K: Hash + Eq + Clone>(
+    redis_state: &RedisState,
     kind: &'static str,
-    buckets: &Mutex<Buckets<K>>,
+    buckets: &Mutex<TokenBuckets<K>>,
     name: impl Fn(&K) -> String,
 ) {
-    let taken = buckets.lock().taken();
-    let asked = taken.into_iter().map(|(key, us)| {
+    let taken = buckets.lock().take_usage();
+    let requests = taken.into_iter().map(|(key, us)| {
         let name = name(&key);
-        async move { (key, commons.owe(kind, &name, us).await) }
+        async move { (key, redis_state.add_debt(kind, &name, us).await) }
     });
-    let mut answers = stream::iter(asked).buffer_unordered(TOGETHER);
-    while let Some((key, owed)) = answers.next().await {
+    let mut responses = stream::iter(requests).buffer_unordered(MAX_CONCURRENT_REQUESTS);
+    while let Some((key, owed)) = responses.next().await {
         if let Some(owed_us) = owed {
-            buckets.lock().owe(&key, owed_us);
+            buckets.lock().apply_debt(&key, owed_us);
         }
     }
 }
 
-async fn viewers(state: &Arc<State>) {
+async fn sync_viewers(state: &Arc<AppState>) {
     let me = state.ports.map.me();
     let nodes: Vec<NodeId> = state.routes.map().nodes.keys().copied().collect();
     let rooms = state.rooms.watched().into_iter().map(|room| {
         let nodes = &nodes;
         async move {
-            let (here, came) = (room.viewers(), room.newcomers());
-            let all = state.commons.watching(&room.id, (me, here), nodes, &came).await;
+            let (here, came) = (room.viewers(), room.take_new_viewers());
+            let all = state.redis.sync_viewers(&room.id, (me, here), nodes, &came).await;
             match all {
-                Some(Watched { viewers, came }) => room.elsewhere(viewers.saturating_sub(here as u64), came),
+                Some(ViewerCounts { viewers, came }) => {
+                    room.set_remote_counts(viewers.saturating_sub(here as u64), came)
+                }
                 // Report them in the next round.
-                None => came.iter().for_each(|who| room.came(*who)),
+                None => came.iter().for_each(|who| room.add_viewer(*who)),
             }
         }
     });
-    stream::iter(rooms).buffer_unordered(TOGETHER).collect::<()>().await;
+    stream::iter(rooms)
+        .buffer_unordered(MAX_CONCURRENT_REQUESTS)
+        .collect::<()>()
+        .await;
 }

@@ -2,11 +2,11 @@
 
 #![allow(clippy::unwrap_used)]
 
-use super::{sync::Denials, *};
+use super::{sync::RevocationSync, *};
 use crate::{
     Options,
     auth::Tokens,
-    chat::{DeskLimits, Hall, Rules},
+    chat::{ChatLimits, ChatRegistry, Rules},
 };
 use service::Service;
 use std::time::Instant;
@@ -35,16 +35,16 @@ fn line(chat_epoch: u64, cseq: u64) -> ChatLine {
 
 fn gone(place: (u64, u64)) -> ChatLine {
     ChatLine {
-        act: Some(ChatAct::Gone(place)),
+        act: Some(ChatEvent::Gone(place)),
         ..line(9, 9)
     }
 }
 
 /// Waits until a new leader would load exactly these messages.
-async fn recalls(commons: &Commons, lines: &[(u64, u64)]) {
+async fn wait_for_history(redis_state: &RedisState, lines: &[(u64, u64)]) {
     let until = Instant::now() + timing::limit(Duration::from_secs(20));
     loop {
-        let found = commons.recent(&id("tea"), 9).await;
+        let found = redis_state.recent(&id("tea"), 9).await;
         let found: Vec<_> = found.iter().map(|line| (line.chat_epoch, line.cseq)).collect();
         if found == lines {
             return;
@@ -56,66 +56,66 @@ async fn recalls(commons: &Commons, lines: &[(u64, u64)]) {
 
 /// Checks that each kind of state written by one edge is visible to the other.
 async fn check(urls: &str) {
-    let [one, two] = [Commons::open(urls).unwrap(), Commons::open(urls).unwrap()];
+    let [one, two] = [RedisState::open(urls).unwrap(), RedisState::open(urls).unwrap()];
     let tea = id("tea");
     // Writes may be reordered or duplicated.
     for (epoch, cseq) in [(8, 1), (7, 1), (7, 3), (7, 2), (7, 3)] {
-        one.said(&tea, &line(epoch, cseq));
+        one.save_message(&tea, &line(epoch, cseq));
     }
-    recalls(&two, &[(7, 1), (7, 2), (7, 3), (8, 1)]).await;
+    wait_for_history(&two, &[(7, 1), (7, 2), (7, 3), (8, 1)]).await;
     assert_eq!(two.recent(&tea, 9).await[1], line(7, 2), "{urls}: whole");
-    two.said(&tea, &gone((7, 2)));
-    recalls(&one, &[(7, 1), (7, 3), (8, 1)]).await;
+    two.save_message(&tea, &gone((7, 2)));
+    wait_for_history(&one, &[(7, 1), (7, 3), (8, 1)]).await;
     assert_eq!(
         one.recent(&tea, 1).await,
         [],
-        "{urls}: another chat's, since its shard was founded anew"
+        "{urls}: history from before a restore is discarded"
     );
-    recalls(&one, &[]).await;
+    wait_for_history(&one, &[]).await;
 
     let second = 1_000_000;
-    let first = one.owe("bid", "ann", 10 * second).await.unwrap();
-    let both = two.owe("bid", "ann", 10 * second).await.unwrap();
+    let first = one.add_debt("bid", "ann", 10 * second).await.unwrap();
+    let both = two.add_debt("bid", "ann", 10 * second).await.unwrap();
     assert_eq!(first, 10 * second, "{urls}");
     assert!(
         (first..=20 * second).contains(&both),
         "{urls}: {both} µs, and some of it has passed"
     );
     assert_eq!(
-        two.owe("chat", "ann", second).await,
+        two.add_debt("chat", "ann", second).await,
         Some(second),
         "{urls}: of each kind"
     );
 
     let bob = (id("m-bob"), wall_ms() + 60_000);
-    one.deny(std::slice::from_ref(&bob)).await;
-    let (denied, told_ms) = two.denied(0).await.unwrap();
+    one.publish_revocations(std::slice::from_ref(&bob)).await;
+    let (denied, published_ms) = two.fetch_revocations(0).await.unwrap();
     assert_eq!(denied, [bob], "{urls}");
-    let known = two.denied(told_ms).await;
-    assert_eq!(known, Some((Vec::new(), told_ms)), "{urls}: known already");
+    let known = two.fetch_revocations(published_ms).await;
+    assert_eq!(known, Some((Vec::new(), published_ms)), "{urls}: known already");
 
     let nodes = [NodeId(1), NodeId(2), NodeId(3)];
-    let seen = |viewers, came| Some(Watched { viewers, came });
+    let seen = |viewers, came| Some(ViewerCounts { viewers, came });
     assert_eq!(
-        one.watching(&tea, (nodes[0], 5), &nodes, &[1, 2, 3]).await,
+        one.sync_viewers(&tea, (nodes[0], 5), &nodes, &[1, 2, 3]).await,
         seen(5, 3),
         "{urls}"
     );
     assert_eq!(
-        two.watching(&tea, (nodes[1], 2), &nodes, &[3, 4]).await,
+        two.sync_viewers(&tea, (nodes[1], 2), &nodes, &[3, 4]).await,
         seen(7, 4),
         "{urls}"
     );
     assert_eq!(
-        one.watching(&tea, (nodes[0], 0), &nodes, &[]).await,
+        one.sync_viewers(&tea, (nodes[0], 0), &nodes, &[]).await,
         seen(2, 4),
         "{urls}"
     );
-    assert_eq!([one.ails(), two.ails()], [None, None], "{urls}");
+    assert_eq!([one.warning(), two.warning()], [None, None], "{urls}");
 }
 
 #[tokio::test]
-async fn what_one_edge_says_the_others_hear() {
+async fn state_written_by_one_edge_reaches_the_others() {
     let dir = tempfile::tempdir().unwrap();
     let redis = Service::start("redis", dir.path(), &[("REDIS_CLUSTER", "3")]);
     check(redis.says("REDIS")).await;
@@ -123,36 +123,36 @@ async fn what_one_edge_says_the_others_hear() {
 }
 
 #[tokio::test]
-async fn a_server_that_hangs_or_dies_is_told_and_found_again() {
+async fn an_outage_is_reported_and_the_connection_recovers() {
     let dir = tempfile::tempdir().unwrap();
     let redis = Service::start("redis", dir.path(), &[]);
-    let commons = Commons::open(redis.says("REDIS")).unwrap();
-    assert_eq!(commons.owe("bid", "ann", 1).await, Some(1));
+    let redis_state = RedisState::open(redis.says("REDIS")).unwrap();
+    assert_eq!(redis_state.add_debt("bid", "ann", 1).await, Some(1));
     for (ends, begins) in [("STOP", "CONT"), ("KILL", "")] {
         redis.signal(ends);
-        assert_eq!(commons.owe("bid", "ann", 1).await, None, "{ends}");
-        assert!(commons.ails().unwrap().contains("limits"), "{ends}");
+        assert_eq!(redis_state.add_debt("bid", "ann", 1).await, None, "{ends}");
+        assert!(redis_state.warning().unwrap().contains("limits"), "{ends}");
         if begins.is_empty() {
             redis.again();
         } else {
             redis.signal(begins);
         }
         let until = Instant::now() + timing::limit(Duration::from_secs(20));
-        while commons.owe("bid", "ann", 1).await.is_none() {
-            assert!(Instant::now() < until, "{ends}: {:?}", commons.ails());
+        while redis_state.add_debt("bid", "ann", 1).await.is_none() {
+            assert!(Instant::now() < until, "{ends}: {:?}", redis_state.warning());
         }
-        assert_eq!(commons.ails(), None, "{ends}");
+        assert_eq!(redis_state.warning(), None, "{ends}");
     }
 }
 
 /// Runs sync rounds until both edges know the same number of revocations.
-async fn agree(edges: &mut [(Commons, Tokens, Denials); 2]) {
+async fn agree(edges: &mut [(RedisState, Tokens, RevocationSync); 2]) {
     let until = Instant::now() + timing::limit(Duration::from_secs(20));
     loop {
-        for (commons, tokens, denials) in &mut *edges {
-            denials.share(commons, tokens).await;
+        for (redis_state, tokens, denials) in &mut *edges {
+            denials.share(redis_state, tokens).await;
         }
-        let known = edges.each_ref().map(|(_, tokens, _)| tokens.denied().len());
+        let known = edges.each_ref().map(|(_, tokens, _)| tokens.revocations().len());
         if known[0] == known[1] {
             return;
         }
@@ -161,20 +161,20 @@ async fn agree(edges: &mut [(Commons, Tokens, Denials); 2]) {
 }
 
 #[tokio::test]
-async fn what_was_said_and_who_was_shut_out_without_redis_is_told_when_it_is_back() {
+async fn chat_and_revocations_are_rewritten_after_an_outage() {
     let dir = tempfile::tempdir().unwrap();
     let redis = Service::start("redis", dir.path(), &[]);
     let mut edges = [(); 2].map(|()| {
-        let commons = Commons::open(redis.says("REDIS")).unwrap();
-        let denials = Denials::new(&commons).unwrap();
-        (commons, Tokens::new(&Options::default()), denials)
+        let redis_state = RedisState::open(redis.says("REDIS")).unwrap();
+        let denials = RevocationSync::new(&redis_state).unwrap();
+        (redis_state, Tokens::new(&Options::default()), denials)
     });
     let tea = id("tea");
-    let leader = Hall::new(DeskLimits::default(), edges[0].0.clone());
-    let say = |cseq| leader.say(&tea, 7, line(0, cseq), &Rules::default()).unwrap();
+    let leader = ChatRegistry::new(ChatLimits::default(), edges[0].0.clone());
+    let say = |cseq| leader.post(&tea, 7, line(0, cseq), &Rules::default()).unwrap();
     say(1);
     say(2);
-    recalls(&edges[1].0, &[(7, 1), (7, 2)]).await;
+    wait_for_history(&edges[1].0, &[(7, 1), (7, 2)]).await;
     // Redis first hangs, then crashes and loses its data.
     for (ends, begins, who, left) in [
         ("STOP", "CONT", "m-ann", &[(7, 2), (7, 3)][..]),
@@ -182,65 +182,71 @@ async fn what_was_said_and_who_was_shut_out_without_redis_is_told_when_it_is_bac
     ] {
         redis.signal(ends);
         say(left.len() as u64 + 1);
-        leader.take_back(&tea, 7, (7, 1), &tea);
+        leader.delete(&tea, 7, (7, 1), &tea);
         let denied = (id(who), wall_ms() + 60_000);
-        edges[0].1.deny(&denied.0, denied.1);
-        edges[0].0.deny(&[denied]).await;
-        assert!(edges[0].0.ails().is_some(), "{ends}");
+        edges[0].1.revoke(&denied.0, denied.1);
+        edges[0].0.publish_revocations(&[denied]).await;
+        assert!(edges[0].0.warning().is_some(), "{ends}");
         if begins.is_empty() {
             redis.again();
         } else {
             redis.signal(begins);
         }
         agree(&mut edges).await;
-        recalls(&edges[1].0, left).await;
+        wait_for_history(&edges[1].0, left).await;
     }
 }
 
 #[tokio::test]
-async fn who_is_shut_out_after_a_clock_was_fast_is_heard_of_all_the_same() {
+async fn a_fast_clock_does_not_hide_later_revocations() {
     let dir = tempfile::tempdir().unwrap();
     let server = Service::start("redis", dir.path(), &[]);
-    let commons = Commons::open(server.says("REDIS")).unwrap();
-    let (tokens, mut denials) = (Tokens::new(&Options::default()), Denials::new(&commons).unwrap());
-    let inner = commons.0.as_ref().unwrap();
+    let redis_state = RedisState::open(server.says("REDIS")).unwrap();
+    let (tokens, mut denials) = (
+        Tokens::new(&Options::default()),
+        RevocationSync::new(&redis_state).unwrap(),
+    );
+    let inner = redis_state.0.as_ref().unwrap();
     // One revocation from a clock that is an hour fast, then one from a correct clock.
-    for (who, told_ms) in [("m-ann", wall_ms() + 3_600_000), ("m-bob", wall_ms())] {
+    for (who, published_ms) in [("m-ann", wall_ms() + 3_600_000), ("m-bob", wall_ms())] {
         let told = format!("{} {who}", wall_ms() + 60_000);
         let mut tell = redis::cmd("ZADD");
-        tell.arg(DENIED).arg(told_ms).arg(told);
+        tell.arg(REVOCATIONS_KEY).arg(published_ms).arg(told);
         let told: Option<u64> = inner.cmd("denied", &tell).await;
         assert_eq!(told, Some(1), "{who}");
-        denials.share(&commons, &tokens).await;
-        assert!(tokens.denied().iter().any(|(denied, _)| *denied == id(who)), "{who}");
+        denials.share(&redis_state, &tokens).await;
+        assert!(
+            tokens.revocations().iter().any(|(denied, _)| *denied == id(who)),
+            "{who}"
+        );
     }
 }
 
 /// A handle without a server, and the receiver of its write queue.
-fn untold() -> (Commons, mpsc::Receiver<Word>) {
-    let (words, heard) = mpsc::channel(WAITING_MAX);
+fn without_server() -> (RedisState, mpsc::Receiver<ChatWrite>) {
+    let (chat_writes, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let inner = Inner {
-        wire: Wire::open("redis://127.0.0.1:1").unwrap(),
-        ails: Mutex::new(None),
-        returns: watch::Sender::new(0),
-        words,
+        connection: RedisConnection::open("redis://127.0.0.1:1").unwrap(),
+        last_error: Mutex::new(None),
+        recoveries: watch::Sender::new(0),
+        chat_writes,
     };
-    (Commons(Some(Arc::new(inner))), heard)
+    (RedisState(Some(Arc::new(inner))), receiver)
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_redis_that_answers_and_keeps_nothing_is_told_everything_ever_more_seldom() {
-    let (commons, mut heard) = untold();
-    let leader = Hall::new(DeskLimits::default(), commons.clone());
-    leader.say(&id("tea"), 7, line(0, 1), &Rules::default()).unwrap();
-    heard.recv().await.unwrap();
-    let returns = &commons.0.as_ref().unwrap().returns;
+async fn rewrites_back_off_while_redis_keeps_failing() {
+    let (redis_state, mut receiver) = without_server();
+    let leader = ChatRegistry::new(ChatLimits::default(), redis_state.clone());
+    leader.post(&id("tea"), 7, line(0, 1), &Rules::default()).unwrap();
+    receiver.recv().await.unwrap();
+    let returns = &redis_state.0.as_ref().unwrap().recoveries;
     // Redis fails again after every rewrite, then stays healthy for a while.
     for pauses in [&[0, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300][..], &[0, 2, 4]] {
         for pause in pauses {
             let began = time::Instant::now();
             returns.send_modify(|times| *times += 1);
-            heard.recv().await.unwrap();
+            receiver.recv().await.unwrap();
             assert_eq!(began.elapsed().as_secs(), *pause, "of {pauses:?}");
         }
         time::sleep(Duration::from_secs(1_000)).await;
@@ -248,23 +254,23 @@ async fn a_redis_that_answers_and_keeps_nothing_is_told_everything_ever_more_sel
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_told_again_leaves_room_for_what_is_said_now() {
-    let (commons, heard) = untold();
-    let (tea, patience) = (id("tea"), Duration::from_secs(1));
-    while let Ok(Some(place)) = time::timeout(patience, commons.reserve()).await {
+async fn rewrites_leave_queue_space_for_live_messages() {
+    let (redis_state, receiver) = without_server();
+    let (tea, timeout) = (id("tea"), Duration::from_secs(1));
+    while let Ok(Some(place)) = time::timeout(timeout, redis_state.reserve()).await {
         place.send((tea.clone(), vec![line(7, 1)]));
     }
-    let before = heard.len();
-    commons.said(&tea, &line(7, 2));
-    assert_eq!((before, heard.len()), (WAITING_MAX / 2, WAITING_MAX / 2 + 1));
+    let before = receiver.len();
+    redis_state.save_message(&tea, &line(7, 2));
+    assert_eq!((before, receiver.len()), (QUEUE_CAPACITY / 2, QUEUE_CAPACITY / 2 + 1));
 }
 
 #[tokio::test]
-async fn who_shares_nothing_goes_by_itself() {
-    let alone = Commons::default();
-    alone.said(&id("tea"), &line(1, 1));
+async fn an_edge_without_redis_works_alone() {
+    let alone = RedisState::default();
+    alone.save_message(&id("tea"), &line(1, 1));
     assert_eq!(alone.recent(&id("tea"), 2).await, []);
-    assert_eq!((alone.owe("bid", "ann", 1).await, alone.ails()), (None, None));
-    let wrong = Commons::open("http://user:secret@there").err().unwrap();
+    assert_eq!((alone.add_debt("bid", "ann", 1).await, alone.warning()), (None, None));
+    let wrong = RedisState::open("http://user:secret@there").err().unwrap();
     assert!(!wrong.contains("secret"), "{wrong}");
 }

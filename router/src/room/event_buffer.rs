@@ -11,7 +11,7 @@
 //!                     slow viewer   viewer (cursors)
 //! ```
 
-use crate::dto::Say;
+use crate::dto::ServerFrame;
 use auction::{AuctionId, AuctionView, Event, Id, Position};
 use axum::extract::ws::Utf8Bytes;
 use std::{cell::OnceCell, collections::VecDeque, sync::Arc};
@@ -24,7 +24,7 @@ struct Entry {
 
 /// How an event relates to the end of the buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Pushed {
+pub(super) enum PushOutcome {
     /// It is the next event.
     Next,
     /// It is a duplicate.
@@ -34,7 +34,7 @@ pub(super) enum Pushed {
 }
 
 /// A gapless ring buffer of an auction's latest events.
-pub(super) struct Journal {
+pub(super) struct EventBuffer {
     /// Incremented when all viewers must restart from a snapshot.
     pub(super) generation: u64,
     pub(super) epoch: u64,
@@ -44,9 +44,9 @@ pub(super) struct Journal {
     cap: usize,
 }
 
-impl Journal {
-    pub(super) fn new(cap: usize) -> Journal {
-        Journal {
+impl EventBuffer {
+    pub(super) fn new(cap: usize) -> EventBuffer {
+        EventBuffer {
             generation: 0,
             epoch: 0,
             last: 0,
@@ -74,24 +74,24 @@ impl Journal {
     }
 
     /// What `push` would do with this event.
-    pub(super) fn place(&self, seq: u64) -> Pushed {
+    pub(super) fn classify(&self, seq: u64) -> PushOutcome {
         match seq.checked_sub(self.last) {
-            Some(1) => Pushed::Next,
-            Some(0) | None => Pushed::Old,
-            Some(_) => Pushed::Gap,
+            Some(1) => PushOutcome::Next,
+            Some(0) | None => PushOutcome::Old,
+            Some(_) => PushOutcome::Gap,
         }
     }
 
-    pub(super) fn push(&mut self, event: Arc<Event>, frame: Utf8Bytes) -> Pushed {
-        let place = self.place(event.seq);
-        if place == Pushed::Next {
+    pub(super) fn push(&mut self, event: Arc<Event>, frame: Utf8Bytes) -> PushOutcome {
+        let position = self.classify(event.seq);
+        if position == PushOutcome::Next {
             self.last = event.seq;
             self.entries.push_back(Entry { event, frame });
             if self.entries.len() > self.cap {
                 self.entries.pop_front();
             }
         }
-        place
+        position
     }
 
     /// Prepends events from before the initial snapshot, for display and resumption. Ignored unless they are contiguous
@@ -129,20 +129,20 @@ impl Journal {
 
 /// The latest frame of one kind, with a version counter.
 #[derive(Default)]
-pub(super) struct Cell {
+pub(super) struct LatestFrame {
     version: u64,
     frame: Option<Utf8Bytes>,
 }
 
-impl Cell {
+impl LatestFrame {
     pub(super) fn set(&mut self, frame: Utf8Bytes) {
         self.version += 1;
         self.frame = Some(frame);
     }
 
-    fn read(&self, seen: &mut u64, out: &mut Vec<Utf8Bytes>) {
-        if *seen != self.version {
-            *seen = self.version;
+    fn read(&self, last_read: &mut u64, out: &mut Vec<Utf8Bytes>) {
+        if *last_read != self.version {
+            *last_read = self.version;
             out.extend(self.frame.clone());
         }
     }
@@ -167,10 +167,10 @@ impl ChatRing {
         }
     }
 
-    pub(super) fn push(&mut self, place: (u64, u64), line: Utf8Bytes) {
-        self.last = Some(place);
+    pub(super) fn push(&mut self, position: (u64, u64), line: Utf8Bytes) {
+        self.last = Some(position);
         self.next += 1;
-        self.lines.push_back((place, line));
+        self.lines.push_back((position, line));
         if self.lines.len() > self.cap {
             self.lines.pop_front();
         }
@@ -178,11 +178,11 @@ impl ChatRing {
 
     /// Replaces a deleted message with its deletion frame, and appends that frame for viewers that already have the
     /// message.
-    pub(super) fn take_back(&mut self, place: (u64, u64), gone: (u64, u64), told: Utf8Bytes) {
-        if let Some(line) = self.lines.iter_mut().find(|(at, _)| *at == gone) {
-            line.1 = told.clone();
+    pub(super) fn take_back(&mut self, position: (u64, u64), deleted: (u64, u64), deletion: Utf8Bytes) {
+        if let Some(line) = self.lines.iter_mut().find(|(at, _)| *at == deleted) {
+            line.1 = deletion.clone();
         }
-        self.push(place, told);
+        self.push(position, deletion);
     }
 
     /// The start position of a new viewer that gets `n` messages of history.
@@ -190,20 +190,20 @@ impl ChatRing {
         self.next - (n.min(self.lines.len()) as u64)
     }
 
-    fn read(&self, seen: &mut u64, max: usize, out: &mut Vec<Utf8Bytes>) -> u64 {
+    fn read(&self, last_read: &mut u64, max: usize, out: &mut Vec<Utf8Bytes>) -> u64 {
         let oldest = self.next - self.lines.len() as u64;
-        let skipped = oldest.saturating_sub(*seen);
-        *seen = (*seen).max(oldest);
-        let from = (*seen - oldest) as usize;
+        let skipped = oldest.saturating_sub(*last_read);
+        *last_read = (*last_read).max(oldest);
+        let from = (*last_read - oldest) as usize;
         let upto = (from + max).min(self.lines.len());
         out.extend(self.lines.range(from..upto).map(|(_, line)| line.clone()));
-        *seen = oldest + upto as u64;
+        *last_read = oldest + upto as u64;
         skipped
     }
 }
 
 /// The latest auction state for lagging viewers. Encoded on first use.
-pub(super) struct Newest {
+pub(super) struct LatestState {
     auction: AuctionId,
     price: u64,
     least: u64,
@@ -213,9 +213,9 @@ pub(super) struct Newest {
     frame: OnceCell<Utf8Bytes>,
 }
 
-impl Newest {
-    pub(super) fn new(event: &Event, least: u64) -> Newest {
-        Newest {
+impl LatestState {
+    pub(super) fn new(event: &Event, least: u64) -> LatestState {
+        LatestState {
             auction: event.auction.clone(),
             price: event.price,
             least,
@@ -226,8 +226,8 @@ impl Newest {
         }
     }
 
-    pub(super) fn of(view: &AuctionView) -> Newest {
-        Newest {
+    pub(super) fn of(view: &AuctionView) -> LatestState {
+        LatestState {
             auction: view.id.clone(),
             price: view.price,
             least: view.least,
@@ -240,7 +240,7 @@ impl Newest {
 
     fn frame(&self) -> Utf8Bytes {
         let encode = || {
-            super::encode(&Say::State {
+            super::encode(&ServerFrame::State {
                 a: self.auction.as_str(),
                 price: self.price,
                 least: self.least,
@@ -269,7 +269,7 @@ pub(crate) struct Cursor {
 
 /// The result of a read, apart from its frames.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Turn {
+pub(crate) struct ReadOutcome {
     /// More frames are ready.
     pub(crate) more: bool,
     /// The viewer needs a snapshot, because it lags too far or the feed restarted.
@@ -279,28 +279,28 @@ pub(crate) struct Turn {
 }
 
 /// Everything that a room sends to its viewers.
-pub(super) struct Board {
-    pub(super) journal: Journal,
-    pub(super) newest: Option<Newest>,
-    pub(super) changed: Cell,
-    pub(super) clock: Cell,
-    pub(super) counts: Cell,
-    pub(super) names: Cell,
-    pub(super) house: Cell,
-    pub(super) felt: Cell,
+pub(super) struct RoomState {
+    pub(super) events: EventBuffer,
+    pub(super) latest: Option<LatestState>,
+    pub(super) changed: LatestFrame,
+    pub(super) clock: LatestFrame,
+    pub(super) counts: LatestFrame,
+    pub(super) names: LatestFrame,
+    pub(super) house: LatestFrame,
+    pub(super) felt: LatestFrame,
     pub(super) chat: ChatRing,
 }
 
 /// Maximum frames of one kind per read, so that verdicts can be sent in between.
-const TURN_MAX: usize = 32;
+const READ_BATCH: usize = 32;
 /// Chat messages sent to a new viewer.
 const CHAT_HISTORY: usize = 50;
 
-impl Board {
+impl RoomState {
     /// A cursor for a viewer that has everything up to `seq`.
     pub(super) fn cursor(&self, seq: u64) -> Cursor {
         Cursor {
-            generation: self.journal.generation,
+            generation: self.events.generation,
             seq,
             changed: self.changed.version,
             clock: 0,
@@ -313,7 +313,7 @@ impl Board {
     }
 
     /// The cursor after a catch-up snapshot at `seq`. Chat continues where it was.
-    pub(super) fn moved(&self, old: &Cursor, seq: u64) -> Cursor {
+    pub(super) fn after_snapshot(&self, old: &Cursor, seq: u64) -> Cursor {
         Cursor {
             chat: old.chat,
             counts: old.counts,
@@ -325,41 +325,41 @@ impl Board {
     }
 
     /// Appends a bounded batch of the frames that this viewer has not seen, events first.
-    pub(super) fn read(&self, at: &mut Cursor, lag_max: u64, out: &mut Vec<Utf8Bytes>) -> Turn {
-        let mut turn = Turn::default();
-        let behind = self.journal.last.saturating_sub(at.seq);
+    pub(super) fn read(&self, at: &mut Cursor, lag_max: u64, out: &mut Vec<Utf8Bytes>) -> ReadOutcome {
+        let mut outcome = ReadOutcome::default();
+        let behind = self.events.last.saturating_sub(at.seq);
         let frames = self
-            .journal
+            .events
             .after(at.seq)
-            .filter(|_| behind <= lag_max && at.generation == self.journal.generation);
+            .filter(|_| behind <= lag_max && at.generation == self.events.generation);
         match frames {
             Some(frames) => {
                 let before = out.len();
-                out.extend(frames.take(TURN_MAX).cloned());
+                out.extend(frames.take(READ_BATCH).cloned());
                 let sent = (out.len() - before) as u64;
                 at.seq += sent;
-                turn.more = at.seq < self.journal.last;
+                outcome.more = at.seq < self.events.last;
             }
             None => {
-                out.extend(self.newest.as_ref().map(Newest::frame));
-                turn.snapshot = true;
+                out.extend(self.latest.as_ref().map(LatestState::frame));
+                outcome.snapshot = true;
             }
         }
         self.changed.read(&mut at.changed, out);
-        self.read_side(at, &mut turn, out);
-        turn
+        self.read_non_events(at, &mut outcome, out);
+        outcome
     }
 
     /// Appends the frames other than events. They keep flowing while a viewer waits for a snapshot.
-    pub(super) fn read_side(&self, at: &mut Cursor, turn: &mut Turn, out: &mut Vec<Utf8Bytes>) {
-        if !turn.more {
+    pub(super) fn read_non_events(&self, at: &mut Cursor, outcome: &mut ReadOutcome, out: &mut Vec<Utf8Bytes>) {
+        if !outcome.more {
             // A clock frame must follow the event that moved its deadline.
             self.clock.read(&mut at.clock, out);
         }
         self.names.read(&mut at.names, out);
         self.house.read(&mut at.house, out);
-        turn.skipped = self.chat.read(&mut at.chat, TURN_MAX, out);
-        turn.more |= at.chat < self.chat.next;
+        outcome.skipped = self.chat.read(&mut at.chat, READ_BATCH, out);
+        outcome.more |= at.chat < self.chat.next;
         self.counts.read(&mut at.counts, out);
         self.felt.read(&mut at.felt, out);
     }
@@ -388,35 +388,35 @@ mod tests {
         (Arc::new(event), format!("e{seq}").into())
     }
 
-    fn board(cap: usize, from: u64, upto: u64) -> Board {
-        let mut board = Board {
-            journal: Journal::new(cap),
-            newest: None,
-            changed: Cell::default(),
-            clock: Cell::default(),
-            counts: Cell::default(),
-            names: Cell::default(),
-            house: Cell::default(),
-            felt: Cell::default(),
+    fn buffers(cap: usize, from: u64, upto: u64) -> RoomState {
+        let mut buffers = RoomState {
+            events: EventBuffer::new(cap),
+            latest: None,
+            changed: LatestFrame::default(),
+            clock: LatestFrame::default(),
+            counts: LatestFrame::default(),
+            names: LatestFrame::default(),
+            house: LatestFrame::default(),
+            felt: LatestFrame::default(),
             chat: ChatRing::new(4),
         };
-        board.journal.restart(Position { epoch: 7, offset: from });
-        push(&mut board, from + 1, upto);
-        board
+        buffers.events.restart(Position { epoch: 7, offset: from });
+        push(&mut buffers, from + 1, upto);
+        buffers
     }
 
-    fn push(board: &mut Board, from: u64, upto: u64) {
+    fn push(buffers: &mut RoomState, from: u64, upto: u64) {
         for seq in from..=upto {
             let (event, frame) = event(seq);
-            assert_eq!(board.journal.push(event, frame), Pushed::Next);
+            assert_eq!(buffers.events.push(event, frame), PushOutcome::Next);
         }
-        board.newest = Some(Newest::new(&event(upto).0, upto + 1));
+        buffers.latest = Some(LatestState::new(&event(upto).0, upto + 1));
     }
 
-    fn read(board: &Board, at: &mut Cursor) -> (Vec<String>, Turn) {
+    fn read(buffers: &RoomState, at: &mut Cursor) -> (Vec<String>, ReadOutcome) {
         let mut out = Vec::new();
-        let turn = board.read(at, 64, &mut out);
-        (out.iter().map(|f| short(f)).collect(), turn)
+        let outcome = buffers.read(at, 64, &mut out);
+        (out.iter().map(|f| short(f)).collect(), outcome)
     }
 
     /// Abbreviates a frame for comparison.
@@ -429,165 +429,173 @@ mod tests {
 
     #[test]
     fn a_viewer_reads_each_event_once_in_order() {
-        let mut board = board(8, 0, 3);
-        let mut at = board.cursor(1);
-        assert_eq!(read(&board, &mut at).0, ["e2", "e3"]);
-        assert!(read(&board, &mut at).0.is_empty());
-        push(&mut board, 4, 5);
-        assert_eq!(read(&board, &mut at).0, ["e4", "e5"]);
+        let mut buffers = buffers(8, 0, 3);
+        let mut at = buffers.cursor(1);
+        assert_eq!(read(&buffers, &mut at).0, ["e2", "e3"]);
+        assert!(read(&buffers, &mut at).0.is_empty());
+        push(&mut buffers, 4, 5);
+        assert_eq!(read(&buffers, &mut at).0, ["e4", "e5"]);
     }
 
     #[test]
-    fn what_was_pushed_before_or_leaves_a_gap_is_not_taken() {
-        let mut board = board(8, 0, 3);
-        for (seq, expected) in [(3, Pushed::Old), (1, Pushed::Old), (5, Pushed::Gap), (4, Pushed::Next)] {
+    fn duplicates_and_gaps_are_rejected() {
+        let mut buffers = buffers(8, 0, 3);
+        for (seq, expected) in [
+            (3, PushOutcome::Old),
+            (1, PushOutcome::Old),
+            (5, PushOutcome::Gap),
+            (4, PushOutcome::Next),
+        ] {
             let (event, frame) = event(seq);
-            assert_eq!(board.journal.push(event, frame), expected, "seq {seq}");
+            assert_eq!(buffers.events.push(event, frame), expected, "seq {seq}");
         }
     }
 
     #[test]
     fn a_viewer_out_of_reach_gets_the_newest_state_and_needs_a_snapshot() {
-        let mut board = board(4, 0, 2);
-        let mut at = board.cursor(1);
-        push(&mut board, 3, 10);
-        let (frames, turn) = read(&board, &mut at);
+        let mut buffers = buffers(4, 0, 2);
+        let mut at = buffers.cursor(1);
+        push(&mut buffers, 3, 10);
+        let (frames, outcome) = read(&buffers, &mut at);
         assert_eq!(frames, ["state10"]);
-        assert!(turn.snapshot);
-        let mut at = board.moved(&at, 10);
-        push(&mut board, 11, 11);
-        assert_eq!(read(&board, &mut at), (vec!["e11".to_owned()], Turn::default()));
+        assert!(outcome.snapshot);
+        let mut at = buffers.after_snapshot(&at, 10);
+        push(&mut buffers, 11, 11);
+        assert_eq!(
+            read(&buffers, &mut at),
+            (vec!["e11".to_owned()], ReadOutcome::default())
+        );
     }
 
     #[test]
     fn too_far_behind_is_coalesced_even_if_the_ring_holds_it() {
-        let mut board = board(1_000, 0, 1);
-        let mut at = board.cursor(1);
-        push(&mut board, 2, 66);
+        let mut buffers = buffers(1_000, 0, 1);
+        let mut at = buffers.cursor(1);
+        push(&mut buffers, 2, 66);
         assert_eq!(
-            read(&board, &mut at),
+            read(&buffers, &mut at),
             (
                 vec!["state66".to_owned()],
-                Turn {
+                ReadOutcome {
                     snapshot: true,
-                    ..Turn::default()
+                    ..ReadOutcome::default()
                 }
             )
         );
-        let mut at = board.cursor(2);
-        let (frames, turn) = read(&board, &mut at);
+        let mut at = buffers.cursor(2);
+        let (frames, outcome) = read(&buffers, &mut at);
         assert_eq!(
-            (frames.len(), turn.more),
-            (TURN_MAX, true),
+            (frames.len(), outcome.more),
+            (READ_BATCH, true),
             "within the lag: events, a turn's worth at a time"
         );
     }
 
     #[test]
-    fn a_feed_that_starts_again_where_it_ended_disturbs_nobody() {
-        let mut board = board(8, 0, 3);
-        let mut at = board.cursor(3);
-        board.journal.restart(Position { epoch: 7, offset: 3 });
-        push(&mut board, 4, 4);
-        assert_eq!(read(&board, &mut at).0, ["e4"]);
+    fn a_restart_at_the_same_position_needs_no_snapshot() {
+        let mut buffers = buffers(8, 0, 3);
+        let mut at = buffers.cursor(3);
+        buffers.events.restart(Position { epoch: 7, offset: 3 });
+        push(&mut buffers, 4, 4);
+        assert_eq!(read(&buffers, &mut at).0, ["e4"]);
         // A restart at another offset forces a snapshot.
-        board.journal.restart(Position { epoch: 7, offset: 9 });
-        assert!(read(&board, &mut at).1.snapshot);
+        buffers.events.restart(Position { epoch: 7, offset: 9 });
+        assert!(read(&buffers, &mut at).1.snapshot);
         // So does another epoch, even at the same offset.
-        let mut at = board.cursor(9);
-        board.journal.restart(Position { epoch: 8, offset: 9 });
-        assert!(read(&board, &mut at).1.snapshot);
+        let mut at = buffers.cursor(9);
+        buffers.events.restart(Position { epoch: 8, offset: 9 });
+        assert!(read(&buffers, &mut at).1.snapshot);
     }
 
     #[test]
     fn recent_events_end_at_the_snapshot() {
-        let mut board = board(8, 10, 10);
-        board.journal.prefill((6..=10).map(event).collect());
-        push(&mut board, 11, 12);
-        let recent = |seq, n| board.journal.recent(seq, n).map(|e| e.seq).collect::<Vec<_>>();
+        let mut buffers = buffers(8, 10, 10);
+        buffers.events.prefill((6..=10).map(event).collect());
+        push(&mut buffers, 11, 12);
+        let recent = |seq, n| buffers.events.recent(seq, n).map(|e| e.seq).collect::<Vec<_>>();
         assert_eq!(recent(12, 3), [10, 11, 12]);
         assert_eq!(recent(11, 2), [10, 11]);
         assert_eq!(recent(99, 2), [11, 12]);
         assert_eq!(recent(0, 5), [0; 0]);
-        assert_eq!(board.journal.base(), 5);
+        assert_eq!(buffers.events.base(), 5);
     }
 
     #[test]
-    fn history_that_doesnt_join_up_is_left_out() {
+    fn non_contiguous_history_is_ignored() {
         for before in [vec![6, 7, 8], vec![7, 9, 10], vec![]] {
-            let mut board = board(8, 10, 10);
-            board.journal.prefill(before.into_iter().map(event).collect());
-            assert_eq!(board.journal.base(), 10);
+            let mut buffers = buffers(8, 10, 10);
+            buffers.events.prefill(before.into_iter().map(event).collect());
+            assert_eq!(buffers.events.base(), 10);
         }
     }
 
     #[test]
-    fn cells_are_read_when_they_changed_and_chat_in_order_with_what_was_missed_counted() {
-        let mut board = board(8, 0, 0);
-        let mut at = board.cursor(0);
-        board.clock.set("clock1".into());
-        board.clock.set("clock2".into());
+    fn latest_frames_coalesce_and_skipped_chat_is_counted() {
+        let mut buffers = buffers(8, 0, 0);
+        let mut at = buffers.cursor(0);
+        buffers.clock.set("clock1".into());
+        buffers.clock.set("clock2".into());
         for n in 1..=6 {
-            board.chat.push((1, n), format!("c{n}").into());
+            buffers.chat.push((1, n), format!("c{n}").into());
         }
-        let (frames, turn) = read(&board, &mut at);
+        let (frames, outcome) = read(&buffers, &mut at);
         assert_eq!(frames, ["clock2", "c3", "c4", "c5", "c6"]);
-        assert_eq!(turn.skipped, 2);
-        assert!(read(&board, &mut at).0.is_empty());
+        assert_eq!(outcome.skipped, 2);
+        assert!(read(&buffers, &mut at).0.is_empty());
     }
 
     /// An operation on a room with one viewer.
     #[derive(Clone, Debug)]
-    enum Happens {
+    enum Op {
         Events(u64),
         /// The feed restarts this far past the end of the buffer, optionally in a new epoch.
         Restart(u64, bool),
         Read,
     }
 
-    fn happens() -> impl proptest::strategy::Strategy<Value = Happens> {
+    fn op() -> impl proptest::strategy::Strategy<Value = Op> {
         use proptest::prelude::*;
         prop_oneof![
-            5 => (1u64..20).prop_map(Happens::Events),
-            1 => (0u64..5, any::<bool>()).prop_map(|(by, epoch)| Happens::Restart(by, epoch)),
-            4 => Just(Happens::Read),
+            5 => (1u64..20).prop_map(Op::Events),
+            1 => (0u64..5, any::<bool>()).prop_map(|(by, epoch)| Op::Restart(by, epoch)),
+            4 => Just(Op::Read),
         ]
     }
 
     proptest::proptest! {
         /// A viewer gets every event once and in order, or is told to take a snapshot.
         #[test]
-        fn no_gap_is_ever_unseen(story in proptest::collection::vec(happens(), 1..80), cap in 1usize..40) {
-            let mut board = board(cap, 0, 0);
-            let mut at = board.cursor(0);
-            let mut seen = 0;
-            for step in story.into_iter().chain(std::iter::repeat_n(Happens::Read, 4)) {
+        fn a_viewer_never_misses_an_event_silently(ops in proptest::collection::vec(op(), 1..80), cap in 1usize..40) {
+            let mut buffers = buffers(cap, 0, 0);
+            let mut at = buffers.cursor(0);
+            let mut last_read = 0;
+            for step in ops.into_iter().chain(std::iter::repeat_n(Op::Read, 4)) {
                 match step {
-                    Happens::Events(n) => {
-                        let last = board.journal.last;
-                        push(&mut board, last + 1, last + n);
+                    Op::Events(n) => {
+                        let last = buffers.events.last;
+                        push(&mut buffers, last + 1, last + n);
                     }
-                    Happens::Restart(by, other) => {
-                        let epoch = board.journal.epoch + u64::from(other);
-                        let offset = board.journal.last + by;
-                        board.journal.restart(Position { epoch, offset });
+                    Op::Restart(by, other) => {
+                        let epoch = buffers.events.epoch + u64::from(other);
+                        let offset = buffers.events.last + by;
+                        buffers.events.restart(Position { epoch, offset });
                     }
-                    Happens::Read => {
-                        let (frames, turn) = read(&board, &mut at);
+                    Op::Read => {
+                        let (frames, outcome) = read(&buffers, &mut at);
                         for frame in frames.iter().filter(|f| f.starts_with('e')) {
-                            seen += 1;
-                            proptest::prop_assert_eq!(frame, &format!("e{seen}"));
+                            last_read += 1;
+                            proptest::prop_assert_eq!(frame, &format!("e{last_read}"));
                         }
-                        if turn.snapshot {
+                        if outcome.snapshot {
                             // Restart from a snapshot of the current state.
-                            seen = board.journal.last;
-                            at = board.moved(&at, seen);
+                            last_read = buffers.events.last;
+                            at = buffers.after_snapshot(&at, last_read);
                         }
                     }
                 }
             }
-            while read(&board, &mut at).1.more {}
-            proptest::prop_assert_eq!(at.seq, board.journal.last, "a viewer that reads gets to the end");
+            while read(&buffers, &mut at).1.more {}
+            proptest::prop_assert_eq!(at.seq, buffers.events.last, "a viewer that reads gets to the end");
         }
     }
 }

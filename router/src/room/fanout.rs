@@ -27,34 +27,34 @@ use tokio::{
 };
 
 /// Viewers woken at once, which is a fraction of a millisecond of writes.
-const PORTION: usize = 8;
+const BATCH_SIZE: usize = 8;
 /// While a yield takes longer than this, the batch size doubles.
-const PATIENCE: Duration = Duration::from_millis(2);
+const LAG_THRESHOLD: Duration = Duration::from_millis(2);
 /// Keeps a room's fan-out to a few percent of a core.
-const REST_EACH: Duration = Duration::from_micros(500);
+const COOLDOWN_PER_VIEWER: Duration = Duration::from_micros(500);
 /// Twenty price updates per second look continuous.
-const REST_MAX: Duration = Duration::from_millis(50);
+const MAX_COOLDOWN: Duration = Duration::from_millis(50);
 
 /// The viewers of one room.
 #[derive(Default)]
-pub(super) struct Audience {
+pub(super) struct Fanout {
     /// Each subscription's wake-up handle.
     viewers: RwLock<HashMap<u64, Arc<Notify>>>,
-    seats: AtomicU64,
-    news: Notify,
+    next_id: AtomicU64,
+    pending: Notify,
     urgent: Notify,
 }
 
-impl Audience {
+impl Fanout {
     /// Registers a viewer and returns its subscription id.
-    pub(super) fn sit(&self, wake: Arc<Notify>) -> u64 {
-        let number = self.seats.fetch_add(1, Ordering::Relaxed);
-        self.viewers.write().insert(number, wake);
-        number
+    pub(super) fn register(&self, wake: Arc<Notify>) -> u64 {
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        self.viewers.write().insert(id, wake);
+        id
     }
 
-    pub(super) fn leave(&self, number: u64) {
-        self.viewers.write().remove(&number);
+    pub(super) fn leave(&self, id: u64) {
+        self.viewers.write().remove(&id);
     }
 
     pub(super) fn len(&self) -> usize {
@@ -63,7 +63,7 @@ impl Audience {
 
     /// Wakes all viewers after the cooldown.
     pub(super) fn wake(&self) {
-        self.news.notify_one();
+        self.pending.notify_one();
     }
 
     /// Wakes all viewers immediately.
@@ -74,42 +74,42 @@ impl Audience {
     /// The fan-out loop. Never returns.
     pub(super) async fn run(&self) {
         let mut viewers: Vec<Arc<Notify>> = Vec::new();
-        let mut rested = Instant::now();
+        let mut cooldown_end = Instant::now();
         loop {
             tokio::select! {
                 () = self.urgent.notified() => {}
-                () = async { self.news.notified().await; time::sleep_until(rested).await } => {}
+                () = async { self.pending.notified().await; time::sleep_until(cooldown_end).await } => {}
             }
             // Viewers are about to read everything published so far, so drop a pending wake-up.
-            let _ = self.news.notified().now_or_never();
+            let _ = self.pending.notified().now_or_never();
             viewers.extend(self.viewers.read().values().cloned());
-            rested = Instant::now() + rest(viewers.len());
-            tell(&viewers).await;
+            cooldown_end = Instant::now() + cooldown(viewers.len());
+            wake_in_batches(&viewers).await;
             viewers.clear();
         }
     }
 }
 
-async fn tell(viewers: &[Arc<Notify>]) {
-    let (mut portion, mut later) = (PORTION, viewers);
+async fn wake_in_batches(viewers: &[Arc<Notify>]) {
+    let (mut batch_size, mut later) = (BATCH_SIZE, viewers);
     while !later.is_empty() {
-        let (now, rest) = later.split_at(portion.min(later.len()));
+        let (now, rest) = later.split_at(batch_size.min(later.len()));
         now.iter().for_each(|viewer| viewer.notify_one());
         later = rest;
         let began = Instant::now();
         tokio::task::yield_now().await;
         // On a saturated node, larger batches keep the last viewer from waiting through a hundred yields.
-        portion = if began.elapsed() > PATIENCE {
-            portion * 2
+        batch_size = if began.elapsed() > LAG_THRESHOLD {
+            batch_size * 2
         } else {
-            PORTION
+            BATCH_SIZE
         };
     }
 }
 
-fn rest(viewers: usize) -> Duration {
+fn cooldown(viewers: usize) -> Duration {
     let viewers = u32::try_from(viewers).unwrap_or(u32::MAX);
-    REST_EACH.saturating_mul(viewers).min(REST_MAX)
+    COOLDOWN_PER_VIEWER.saturating_mul(viewers).min(MAX_COOLDOWN)
 }
 
 #[cfg(test)]
@@ -117,28 +117,28 @@ mod tests {
     use super::*;
 
     /// A running fan-out and its viewers' wake-up handles.
-    struct Kit {
-        audience: Arc<Audience>,
+    struct Fixture {
+        fanout: Arc<Fanout>,
         woken: Vec<Arc<Notify>>,
         began: Instant,
     }
 
-    fn kit(viewers: usize) -> Kit {
-        let audience = Arc::new(Audience::default());
+    fn fixture(viewers: usize) -> Fixture {
+        let fanout = Arc::new(Fanout::default());
         let woken: Vec<_> = (0..viewers).map(|_| Arc::new(Notify::new())).collect();
         for wake in &woken {
-            audience.sit(wake.clone());
+            fanout.register(wake.clone());
         }
-        let running = audience.clone();
+        let running = fanout.clone();
         tokio::spawn(async move { running.run().await });
-        Kit {
-            audience,
+        Fixture {
+            fanout,
             woken,
             began: Instant::now(),
         }
     }
 
-    impl Kit {
+    impl Fixture {
         /// Asserts that every viewer is woken at `ms`.
         async fn all_at(&self, ms: u64) {
             for (n, wake) in self.woken.iter().enumerate() {
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn the_more_watch_the_longer_they_are_left_alone() {
+    fn the_cooldown_grows_with_the_audience() {
         for (viewers, micros) in [
             (0, 0),
             (1, 500),
@@ -158,64 +158,64 @@ mod tests {
             (15_000, 50_000),
             (usize::MAX, 50_000),
         ] {
-            assert_eq!(rest(viewers), Duration::from_micros(micros), "{viewers} viewers");
+            assert_eq!(cooldown(viewers), Duration::from_micros(micros), "{viewers} viewers");
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_first_news_goes_out_at_once_and_what_follows_together() {
-        let kit = kit(60);
-        kit.audience.wake();
-        kit.all_at(0).await;
+    async fn the_first_wake_is_immediate_and_later_ones_coalesce() {
+        let fixture = fixture(60);
+        fixture.fanout.wake();
+        fixture.all_at(0).await;
         for _ in 0..3 {
             time::sleep(Duration::from_millis(5)).await;
-            kit.audience.wake();
+            fixture.fanout.wake();
         }
-        kit.all_at(30).await;
+        fixture.all_at(30).await;
         time::sleep(Duration::from_secs(1)).await;
-        let again = kit.woken.iter().map(|wake| wake.notified());
+        let again = fixture.woken.iter().map(|wake| wake.notified());
         let again = futures_util::future::select_all(again.map(Box::pin));
         assert!(
             time::timeout(Duration::from_secs(1), again).await.is_err(),
-            "woken for nothing"
+            "a spurious wake-up"
         );
-        kit.audience.wake();
-        kit.all_at(2_030).await;
+        fixture.fanout.wake();
+        fixture.all_at(2_030).await;
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_cant_wait_goes_out_at_once_and_takes_the_rest_along() {
-        let kit = kit(100);
-        kit.audience.wake();
-        kit.all_at(0).await;
+    async fn an_urgent_wake_skips_the_cooldown() {
+        let fixture = fixture(100);
+        fixture.fanout.wake();
+        fixture.all_at(0).await;
         time::sleep(Duration::from_millis(7)).await;
-        kit.audience.wake();
+        fixture.fanout.wake();
         time::sleep(Duration::from_millis(3)).await;
-        kit.audience.wake_now();
-        kit.all_at(10).await;
+        fixture.fanout.wake_now();
+        fixture.all_at(10).await;
         // The cooldown restarts from here.
-        kit.audience.wake();
-        kit.all_at(60).await;
+        fixture.fanout.wake();
+        fixture.all_at(60).await;
     }
 
     #[tokio::test]
-    async fn others_go_between_two_portions() {
-        let audience = Arc::new(Audience::default());
+    async fn other_tasks_run_between_batches() {
+        let fanout = Arc::new(Fanout::default());
         let woken = Arc::new(AtomicU64::new(0));
-        for _ in 0..PORTION * 10 {
+        for _ in 0..BATCH_SIZE * 10 {
             let (wake, woken) = (Arc::new(Notify::new()), woken.clone());
-            audience.sit(wake.clone());
+            fanout.register(wake.clone());
             tokio::spawn(async move {
                 wake.notified().await;
                 woken.fetch_add(1, Ordering::Relaxed);
             });
         }
         tokio::task::yield_now().await;
-        let running = audience.clone();
+        let running = fanout.clone();
         tokio::spawn(async move { running.run().await });
-        audience.wake();
+        fanout.wake();
         let mut seen = Vec::new();
-        while seen.last() != Some(&(PORTION as u64 * 10)) {
+        while seen.last() != Some(&(BATCH_SIZE as u64 * 10)) {
             tokio::task::yield_now().await;
             seen.push(woken.load(Ordering::Relaxed));
         }

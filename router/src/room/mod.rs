@@ -17,21 +17,21 @@ mod names;
 pub mod presence;
 
 use crate::{
-    dto::{AuctionBody, EventBody, Say},
-    edge::State,
+    dto::{AuctionBody, EventBody, ServerFrame},
+    edge::AppState,
     http::problem::{EdgeCode, Problem},
     metrics,
-    ports::{Felt, Freshness},
-    routing::GiveUp,
+    ports::{Freshness, ReactionCounts},
+    routing::RouteError,
 };
 use auction::{AuctionId, AuctionView, Id, Position};
 use axum::extract::ws::Utf8Bytes;
-use event_buffer::{Board, Cell, ChatRing, Journal};
-pub(crate) use event_buffer::{Cursor, Turn};
-use fanout::Audience;
+use event_buffer::{ChatRing, EventBuffer, LatestFrame, RoomState};
+pub(crate) use event_buffer::{Cursor, ReadOutcome};
+use fanout::Fanout;
 use parking_lot::Mutex;
 use placement::ShardId;
-use presence::{Crowd, Others, Sketch};
+use presence::{HyperLogLog, PresenceReport, RemotePresence};
 use std::{
     collections::HashMap,
     sync::{
@@ -49,23 +49,23 @@ use tokio_util::sync::CancellationToken;
 /// Events older than the buffer that a resume may fetch. Beyond this the viewer gets a snapshot.
 const RESUME_MAX: u64 = 200;
 /// How long a resume waits for this edge to reach the viewer's offset.
-const BEHIND: Duration = Duration::from_secs(1);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// A cached view this recent also serves the next viewer, followed by the events since.
-const FRESH: Duration = Duration::from_millis(50);
+const VIEW_TTL: Duration = Duration::from_millis(50);
 
 /// New viewers buffered for the next Redis sync.
-const NEWCOMERS_MAX: usize = 10_000;
+const MAX_NEW_VIEWERS: usize = 10_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Door {
+enum RoomStatus {
     Opening,
     Open,
     /// The room could not be opened, or was closed as idle.
-    Gone(GiveUp),
+    Gone(RouteError),
 }
 
 /// The latest known view of the auction.
-struct Viewed {
+struct CachedView {
     view: AuctionView,
     at: Instant,
     /// Its snapshot frame, once encoded.
@@ -73,7 +73,7 @@ struct Viewed {
 }
 
 /// A viewer's starting point.
-pub(crate) struct Start {
+pub(crate) struct StartPoint {
     pub(crate) cursor: Cursor,
     /// Sent first and never dropped.
     pub(crate) frames: Vec<Utf8Bytes>,
@@ -83,17 +83,17 @@ pub(crate) struct Start {
 pub(crate) struct Room {
     pub(crate) id: AuctionId,
     pub(crate) shard: ShardId,
-    state: Arc<State>,
-    door: watch::Sender<Door>,
-    board: Mutex<Board>,
-    viewed: Mutex<Option<Viewed>>,
+    state: Arc<AppState>,
+    status: watch::Sender<RoomStatus>,
+    buffers: Mutex<RoomState>,
+    cached_view: Mutex<Option<CachedView>>,
     /// Serializes snapshot reads, so that concurrent viewers share one result.
-    reading: tokio::sync::Mutex<()>,
+    snapshot_lock: tokio::sync::Mutex<()>,
     /// The latest buffered seq.
     head: watch::Sender<u64>,
-    audience: Audience,
+    fanout: Fanout,
     /// Number of [`RoomGuard`]s. The room closes some time after it reaches zero.
-    interest: AtomicUsize,
+    guards: AtomicUsize,
     /// The highest seq seen in a verdict or at the leader. A feed that stays below it is stuck.
     expected: AtomicU64,
     /// The deadline last sent to viewers in shard milliseconds, or 0.
@@ -103,121 +103,121 @@ pub(crate) struct Room {
     stop: CancellationToken,
     encoded: AtomicU64,
     /// Viewers on other edges.
-    elsewhere: AtomicU64,
+    remote_viewers: AtomicU64,
     /// Estimated unique viewers on all edges, or 0 if unknown.
     came: AtomicU64,
     /// The sketch behind that estimate.
-    people: Mutex<Sketch>,
+    sketch: Mutex<HyperLogLog>,
     /// The leader's latest answer. No event carries it.
     reserve_met: Mutex<Option<bool>>,
     /// Hashes of the viewers that arrived since the last Redis sync.
-    newcomers: Mutex<Vec<u64>>,
+    new_viewers: Mutex<Vec<u64>>,
     /// Reactions since the last report to the leader.
-    feels: [AtomicU64; 4],
+    reactions: [AtomicU64; 4],
     /// Queue of users whose names need a lookup.
-    unnamed: mpsc::Sender<Id>,
+    name_lookups: mpsc::Sender<Id>,
 }
 
 impl Room {
-    fn new(state: Arc<State>, id: AuctionId, unnamed: mpsc::Sender<Id>) -> Room {
+    fn new(state: Arc<AppState>, id: AuctionId, name_lookups: mpsc::Sender<Id>) -> Room {
         let options = &state.options;
-        let board = Board {
-            journal: Journal::new(options.room_ring),
-            newest: None,
-            changed: Cell::default(),
-            clock: Cell::default(),
-            counts: Cell::default(),
-            names: Cell::default(),
-            house: Cell::default(),
-            felt: Cell::default(),
+        let buffers = RoomState {
+            events: EventBuffer::new(options.room_ring),
+            latest: None,
+            changed: LatestFrame::default(),
+            clock: LatestFrame::default(),
+            counts: LatestFrame::default(),
+            names: LatestFrame::default(),
+            house: LatestFrame::default(),
+            felt: LatestFrame::default(),
             chat: ChatRing::new(options.chat_ring),
         };
         Room {
             shard: state.routes.shard_of(&id),
             id,
             state,
-            door: watch::channel(Door::Opening).0,
-            board: Mutex::new(board),
-            viewed: Mutex::new(None),
-            reading: tokio::sync::Mutex::new(()),
+            status: watch::channel(RoomStatus::Opening).0,
+            buffers: Mutex::new(buffers),
+            cached_view: Mutex::new(None),
+            snapshot_lock: tokio::sync::Mutex::new(()),
             head: watch::channel(0).0,
-            audience: Audience::default(),
-            interest: AtomicUsize::new(0),
+            fanout: Fanout::default(),
+            guards: AtomicUsize::new(0),
             expected: AtomicU64::new(0),
             deadline: AtomicU64::new(0),
             live: AtomicBool::new(false),
             stop: CancellationToken::new(),
             encoded: AtomicU64::new(0),
-            elsewhere: AtomicU64::new(0),
+            remote_viewers: AtomicU64::new(0),
             came: AtomicU64::new(0),
-            people: Mutex::default(),
+            sketch: Mutex::default(),
             reserve_met: Mutex::default(),
-            newcomers: Mutex::default(),
-            feels: Default::default(),
-            unnamed,
+            new_viewers: Mutex::default(),
+            reactions: Default::default(),
+            name_lookups,
         }
     }
 
     /// Encodes a frame that all viewers share, and counts it.
-    fn encode(&self, say: &Say<'_>) -> Utf8Bytes {
+    fn encode(&self, frame: &ServerFrame<'_>) -> Utf8Bytes {
         self.encoded.fetch_add(1, Ordering::Relaxed);
         metrics::encoded();
-        encode(say)
+        encode(frame)
     }
 
-    pub(crate) fn felt(&self, kind: usize) {
-        if let Some(count) = self.feels.get(kind) {
+    pub(crate) fn add_reaction(&self, kind: usize) {
+        if let Some(count) = self.reactions.get(kind) {
             count.fetch_add(1, Ordering::Relaxed);
         }
     }
 
     /// Takes the unreported reactions, if any.
-    fn take_felt(&self) -> Option<Felt> {
-        let felt = std::array::from_fn(|kind| self.feels[kind].swap(0, Ordering::Relaxed));
-        (felt != Felt::default()).then_some(felt)
+    fn take_reactions(&self) -> Option<ReactionCounts> {
+        let reactions = std::array::from_fn(|kind| self.reactions[kind].swap(0, Ordering::Relaxed));
+        (reactions != ReactionCounts::default()).then_some(reactions)
     }
 
     /// Number of viewers on this edge.
     pub(crate) fn viewers(&self) -> usize {
-        self.audience.len()
+        self.fanout.len()
     }
 
     /// Sets the counts from other edges. The local estimate is a lower bound, because the shared one may have been
     /// reset.
-    pub(crate) fn elsewhere(&self, viewers: u64, came: u64) {
-        let known = self.people.lock().people();
-        self.elsewhere.store(viewers, Ordering::Relaxed);
+    pub(crate) fn set_remote_counts(&self, viewers: u64, came: u64) {
+        let known = self.sketch.lock().estimate();
+        self.remote_viewers.store(viewers, Ordering::Relaxed);
         self.came.store(came.max(known), Ordering::Relaxed);
     }
 
     /// This edge's presence report for the leader.
-    fn crowd(&self, felt: Felt) -> Crowd {
-        Crowd {
+    fn presence_report(&self, reactions: ReactionCounts) -> PresenceReport {
+        PresenceReport {
             edge: self.state.ports.map.me(),
-            felt,
+            felt: reactions,
             viewers: self.viewers() as u64,
-            came: self.people.lock().clone(),
+            came: self.sketch.lock().clone(),
         }
     }
 
     /// Merges the leader's response to a presence report.
-    fn others(&self, others: &Others) {
-        self.people.lock().merge(&others.came);
-        self.elsewhere(others.viewers, 0);
+    fn merge_presence(&self, others: &RemotePresence) {
+        self.sketch.lock().merge(&others.came);
+        self.set_remote_counts(others.viewers, 0);
     }
 
     /// Counts a viewer, given as a hash, towards the unique viewers.
-    pub(crate) fn came(&self, who: u64) {
-        self.people.lock().add(who);
-        let mut newcomers = self.newcomers.lock();
-        if self.state.commons.is_there() && newcomers.len() < NEWCOMERS_MAX {
-            newcomers.push(who);
+    pub(crate) fn add_viewer(&self, who: u64) {
+        self.sketch.lock().add(who);
+        let mut new_viewers = self.new_viewers.lock();
+        if self.state.redis.is_configured() && new_viewers.len() < MAX_NEW_VIEWERS {
+            new_viewers.push(who);
         }
     }
 
     /// Takes the viewers that arrived since the last call.
-    pub(crate) fn newcomers(&self) -> Vec<u64> {
-        std::mem::take(&mut *self.newcomers.lock())
+    pub(crate) fn take_new_viewers(&self) -> Vec<u64> {
+        std::mem::take(&mut *self.new_viewers.lock())
     }
 
     /// Notes that version `seq` exists, so the feed should reach it soon.
@@ -227,21 +227,21 @@ impl Room {
 
     /// The cached view, if the auction may still be private. The view may predate the opening. The auction is known to
     /// be public if it is live or has more events than a cancellation.
-    pub(crate) fn private(&self) -> Option<AuctionView> {
-        let viewed = self.viewed.lock();
-        let view = &viewed.as_ref()?.view;
+    pub(crate) fn private_view(&self) -> Option<AuctionView> {
+        let cached = self.cached_view.lock();
+        let view = &cached.as_ref()?.view;
         let quiet = *self.head.borrow() <= 1 && !self.live.load(Ordering::Relaxed);
         (view.is_private() && quiet).then(|| view.clone())
     }
 
     /// Caches a view unless a newer one is cached.
-    pub(crate) fn viewed(&self, view: AuctionView) {
-        let mut viewed = self.viewed.lock();
-        let newer = viewed
+    pub(crate) fn cache_view(&self, view: AuctionView) {
+        let mut cached = self.cached_view.lock();
+        let newer = cached
             .as_ref()
             .is_none_or(|old| (view.seq, view.version) >= (old.view.seq, old.view.version));
         if newer {
-            *viewed = Some(Viewed {
+            *cached = Some(CachedView {
                 view,
                 at: Instant::now(),
                 snap: None,
@@ -250,14 +250,14 @@ impl Room {
     }
 
     /// Resumes after `from` if possible. Otherwise starts from a snapshot that is no older than `from`.
-    pub(crate) async fn start(&self, from: Option<Position>) -> Result<Start, Problem> {
+    pub(crate) async fn start(&self, from: Option<Position>) -> Result<StartPoint, Problem> {
         let mut at_least = 0;
         if let Some(from) = from {
             if let Some(start) = self.resume(from).await {
                 return Ok(start);
             }
             // An offset from another epoch is meaningless.
-            at_least = if self.board.lock().journal.epoch == from.epoch {
+            at_least = if self.buffers.lock().events.epoch == from.epoch {
                 from.offset
             } else {
                 0
@@ -267,16 +267,16 @@ impl Room {
     }
 
     /// Resumes with all events after `from`, or returns `None`.
-    async fn resume(&self, from: Position) -> Option<Start> {
+    async fn resume(&self, from: Position) -> Option<StartPoint> {
         // Changes before the first event have no sequence number, so offset 0 cannot be resumed.
-        if from.offset == 0 || self.board.lock().journal.epoch != from.epoch {
+        if from.offset == 0 || self.buffers.lock().events.epoch != from.epoch {
             return None;
         }
         let mut head = self.head.subscribe();
         let caught_up = head.wait_for(|h| *h >= from.offset);
-        time::timeout(BEHIND, caught_up).await.ok()?.ok()?;
-        let base = self.board.lock().journal.base();
-        let resumed = Say::Resumed {
+        time::timeout(CATCH_UP_TIMEOUT, caught_up).await.ok()?.ok()?;
+        let base = self.buffers.lock().events.base();
+        let resumed = ServerFrame::Resumed {
             a: self.id.as_str(),
             epoch: from.epoch,
             offset: from.offset,
@@ -284,48 +284,48 @@ impl Room {
         let mut frames = vec![encode(&resumed)];
         let mut seq = from.offset;
         if base > seq {
-            let events = self.older(seq, base - seq).await?;
+            let events = self.fetch_events(seq, base - seq).await?;
             frames.extend(events.iter().map(|e| {
-                self.encode(&Say::Event {
+                self.encode(&ServerFrame::Event {
                     a: self.id.as_str(),
                     event: (&**e).into(),
                 })
             }));
             seq = base;
         }
-        let board = self.board.lock();
-        (board.journal.epoch == from.epoch).then(|| Start {
-            cursor: board.cursor(seq),
+        let buffers = self.buffers.lock();
+        (buffers.events.epoch == from.epoch).then(|| StartPoint {
+            cursor: buffers.cursor(seq),
             frames,
         })
     }
 
     /// Fetches exactly the `n` events after `seq` from a replica.
-    async fn older(&self, seq: u64, n: u64) -> Option<Vec<Arc<auction::Event>>> {
+    async fn fetch_events(&self, seq: u64, n: u64) -> Option<Vec<Arc<auction::Event>>> {
         if n > RESUME_MAX {
             return None;
         }
         let shards = &self.state.ports.shards;
-        let ask = |node| shards.events(node, self.shard, &self.id, seq, n as usize);
-        let events = self.state.routes.nearest(self.shard, ask).await.ok()?;
-        let whole = events.len() as u64 == n && events.iter().zip(seq + 1..).all(|(e, s)| e.seq == s);
-        whole.then_some(events)
+        let request = |node| shards.events(node, self.shard, &self.id, seq, n as usize);
+        let events = self.state.routes.nearest(self.shard, request).await.ok()?;
+        let complete = events.len() as u64 == n && events.iter().zip(seq + 1..).all(|(e, s)| e.seq == s);
+        complete.then_some(events)
     }
 
     /// A snapshot at version `at_least` or later, with the cursor that follows it.
-    pub(crate) async fn snapshot(&self, at_least: u64) -> Result<Start, Problem> {
-        let _one = self.reading.lock().await;
+    pub(crate) async fn snapshot(&self, at_least: u64) -> Result<StartPoint, Problem> {
+        let _lock = self.snapshot_lock.lock().await;
         let (last, base) = {
-            let board = self.board.lock();
-            (board.journal.last, board.journal.base())
+            let buffers = self.buffers.lock();
+            (buffers.events.last, buffers.events.base())
         };
-        let known = self.viewed.lock().as_ref().map(|v| (v.view.seq, v.at.elapsed()));
+        let known = self.cached_view.lock().as_ref().map(|v| (v.view.seq, v.at.elapsed()));
         // A view from before the opening has seq 0 and is unusable once there are events.
-        let good = known.is_some_and(|(seq, age)| {
+        let usable = known.is_some_and(|(seq, age)| {
             seq >= at_least
-                && (seq == last || (seq > 0 && seq >= base && age < FRESH && last - seq.min(last) < RESUME_MAX))
+                && (seq == last || (seq > 0 && seq >= base && age < VIEW_TTL && last - seq.min(last) < RESUME_MAX))
         });
-        if !good {
+        if !usable {
             // The client may have made up a version that this node has not seen. Ask the leader instead of waiting for
             // a replica.
             let fresh = if at_least > last {
@@ -334,105 +334,115 @@ impl Room {
                 Freshness::AtLeast(last)
             };
             match self.state.routes.read(&self.id, fresh).await {
-                Ok(view) => self.viewed(view),
+                Ok(view) => self.cache_view(view),
                 // An older view will do if the buffer still has all events since.
                 Err(why) if known.is_none_or(|(seq, _)| seq < base.max(at_least)) => return Err(why.into()),
                 Err(_) => {}
             }
         }
-        self.show().ok_or_else(|| Problem::edge(EdgeCode::Unavailable))
+        self.encode_snapshot()
+            .ok_or_else(|| Problem::edge(EdgeCode::Unavailable))
     }
 
     /// The snapshot of the cached view, encoded once.
-    fn show(&self) -> Option<Start> {
-        let mut viewed = self.viewed.lock();
-        let viewed = viewed.as_mut()?;
-        let board = self.board.lock();
-        let seq = viewed.view.seq;
-        let frame = viewed.snap.get_or_insert_with(|| {
+    fn encode_snapshot(&self) -> Option<StartPoint> {
+        let mut cached = self.cached_view.lock();
+        let cached = cached.as_mut()?;
+        let buffers = self.buffers.lock();
+        let seq = cached.view.seq;
+        let frame = cached.snap.get_or_insert_with(|| {
             let now = self.state.ports.shards.clock(self.shard).map(|c| c.now);
-            self.encode(&Say::Snap {
+            self.encode(&ServerFrame::Snap {
                 a: self.id.as_str(),
-                epoch: board.journal.epoch,
+                epoch: buffers.events.epoch,
                 offset: seq,
-                auction: AuctionBody::of(&viewed.view, self.shard.0, now),
-                recent: board
-                    .journal
+                auction: AuctionBody::of(&cached.view, self.shard.0, now),
+                recent: buffers
+                    .events
                     .recent(seq, self.state.options.recent_max)
                     .map(EventBody::from)
                     .collect(),
             })
         });
-        Some(Start {
-            cursor: board.cursor(seq),
+        Some(StartPoint {
+            cursor: buffers.cursor(seq),
             frames: vec![frame.clone()],
         })
     }
 }
 
 /// Serializes a frame, which cannot fail for these types.
-pub(crate) fn encode(say: &Say<'_>) -> Utf8Bytes {
-    serde_json::to_string(say).unwrap_or_else(|_| "{}".into()).into()
+pub(crate) fn encode(frame: &ServerFrame<'_>) -> Utf8Bytes {
+    serde_json::to_string(frame).unwrap_or_else(|_| "{}".into()).into()
 }
 
 /// Keeps a room open.
-pub(crate) struct Interest(Arc<Room>);
+pub(crate) struct RoomGuard(Arc<Room>);
 
-impl Interest {
+impl RoomGuard {
     pub(crate) fn room(&self) -> &Arc<Room> {
         &self.0
     }
 
     /// Subscribes a viewer, whose `wake` is notified of every update. `who` is the viewer's hash.
-    pub(crate) fn seat(self, wake: Arc<Notify>, cursor: Cursor, who: u64) -> Seat {
-        self.0.came(who);
-        Seat {
-            number: self.0.audience.sit(wake),
-            interest: self,
+    pub(crate) fn subscribe(self, wake: Arc<Notify>, cursor: Cursor, who: u64) -> Subscription {
+        self.0.add_viewer(who);
+        Subscription {
+            number: self.0.fanout.register(wake),
+            guard: self,
             cursor,
         }
     }
 }
 
-impl Drop for Interest {
+impl Drop for RoomGuard {
     fn drop(&mut self) {
-        self.0.interest.fetch_sub(1, Ordering::Relaxed);
+        self.0.guards.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
 /// A viewer's subscription to a room.
-pub(crate) struct Seat {
-    interest: Interest,
+pub(crate) struct Subscription {
+    guard: RoomGuard,
     number: u64,
     cursor: Cursor,
 }
 
-impl Seat {
+impl Subscription {
     pub(crate) fn room(&self) -> &Arc<Room> {
-        &self.interest.0
+        &self.guard.0
     }
 
     /// Appends a bounded batch of unseen frames.
-    pub(crate) fn read(&mut self, lag_max: u64, out: &mut Vec<Utf8Bytes>) -> Turn {
-        self.interest.0.board.lock().read(&mut self.cursor, lag_max, out)
+    pub(crate) fn read(&mut self, lag_max: u64, out: &mut Vec<Utf8Bytes>) -> ReadOutcome {
+        self.guard.0.buffers.lock().read(&mut self.cursor, lag_max, out)
     }
 
     /// Like `read` but without events, for use while a snapshot is pending.
-    pub(crate) fn read_side(&mut self, out: &mut Vec<Utf8Bytes>) -> Turn {
-        let mut turn = Turn::default();
-        self.interest.0.board.lock().read_side(&mut self.cursor, &mut turn, out);
-        turn
+    pub(crate) fn read_non_events(&mut self, out: &mut Vec<Utf8Bytes>) -> ReadOutcome {
+        let mut outcome = ReadOutcome::default();
+        self.guard
+            .0
+            .buffers
+            .lock()
+            .read_non_events(&mut self.cursor, &mut outcome, out);
+        outcome
     }
 
     /// Continues after a catch-up snapshot.
-    pub(crate) fn moved(&mut self, start: &Start) {
-        self.cursor = self.interest.0.board.lock().moved(&self.cursor, start.cursor.seq);
+    pub(crate) fn after_snapshot(&mut self, start: &StartPoint) {
+        self.cursor = self
+            .guard
+            .0
+            .buffers
+            .lock()
+            .after_snapshot(&self.cursor, start.cursor.seq);
     }
 }
 
-impl Drop for Seat {
+impl Drop for Subscription {
     fn drop(&mut self) {
-        self.interest.0.audience.leave(self.number);
+        self.guard.0.fanout.leave(self.number);
     }
 }
 
@@ -457,20 +467,20 @@ pub(crate) struct Rooms {
 
 impl Rooms {
     /// Returns a guard for the auction's room, opening the room if necessary.
-    pub(crate) async fn enter(&self, state: &Arc<State>, id: &AuctionId) -> Result<Interest, Problem> {
-        let interest = self
-            .interest(state, id)
+    pub(crate) async fn enter(&self, state: &Arc<AppState>, id: &AuctionId) -> Result<RoomGuard, Problem> {
+        let guard = self
+            .guard(state, id)
             .ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
-        let mut door = interest.0.door.subscribe();
-        let opened = door.wait_for(|d| *d != Door::Opening);
+        let mut status = guard.0.status.subscribe();
+        let opened = status.wait_for(|d| *d != RoomStatus::Opening);
         let wait = Duration::from_millis(state.options.deadline_ms);
-        let door = match time::timeout(wait, opened).await {
-            Ok(Ok(door)) => *door,
+        let status = match time::timeout(wait, opened).await {
+            Ok(Ok(status)) => *status,
             Ok(Err(_)) | Err(_) => return Err(Problem::edge(EdgeCode::Unavailable)),
         };
-        match door {
-            Door::Gone(why) => Err(why.into()),
-            Door::Open | Door::Opening => Ok(interest),
+        match status {
+            RoomStatus::Gone(why) => Err(why.into()),
+            RoomStatus::Open | RoomStatus::Opening => Ok(guard),
         }
     }
 
@@ -484,7 +494,7 @@ impl Rooms {
         let rooms = self.rooms.lock();
         let watched = rooms
             .values()
-            .filter(|room| room.viewers() > 0 || room.elsewhere.load(Ordering::Relaxed) > 0);
+            .filter(|room| room.viewers() > 0 || room.remote_viewers.load(Ordering::Relaxed) > 0);
         watched.cloned().collect()
     }
 
@@ -499,46 +509,46 @@ impl Rooms {
         rooms.iter().map(stats).collect()
     }
 
-    fn interest(&self, state: &Arc<State>, id: &AuctionId) -> Option<Interest> {
+    fn guard(&self, state: &Arc<AppState>, id: &AuctionId) -> Option<RoomGuard> {
         let mut rooms = self.rooms.lock();
         let room = match rooms.get(id) {
             Some(room) => room.clone(),
             None if rooms.len() >= state.options.rooms_max => return None,
             None => {
-                let (unnamed, wanted) = mpsc::channel(names::WAITING_MAX);
-                let room = Arc::new(Room::new(state.clone(), id.clone(), unnamed));
+                let (name_lookups, lookup_queue) = mpsc::channel(names::QUEUE_CAPACITY);
+                let room = Arc::new(Room::new(state.clone(), id.clone(), name_lookups));
                 rooms.insert(id.clone(), room.clone());
                 metrics::rooms(rooms.len());
-                feed::open(&room, wanted);
+                feed::open(&room, lookup_queue);
                 room
             }
         };
-        room.interest.fetch_add(1, Ordering::Relaxed);
-        Some(Interest(room))
+        room.guards.fetch_add(1, Ordering::Relaxed);
+        Some(RoomGuard(room))
     }
 
     /// Closes a room if it has no guards. Holds the map's lock, so that no viewer can enter meanwhile.
     fn close_idle(&self, room: &Arc<Room>) -> bool {
         let mut rooms = self.rooms.lock();
-        let idle = room.interest.load(Ordering::Relaxed) == 0;
+        let idle = room.guards.load(Ordering::Relaxed) == 0;
         if idle {
-            self.forget(&mut rooms, room, GiveUp::Unavailable);
+            self.forget(&mut rooms, room, RouteError::Unavailable);
         }
         idle
     }
 
     /// Closes a room regardless of its viewers, because the auction does not exist.
-    fn close(&self, room: &Arc<Room>, why: GiveUp) {
+    fn close(&self, room: &Arc<Room>, why: RouteError) {
         let mut rooms = self.rooms.lock();
         self.forget(&mut rooms, room, why);
     }
 
-    fn forget(&self, rooms: &mut HashMap<AuctionId, Arc<Room>>, room: &Arc<Room>, why: GiveUp) {
+    fn forget(&self, rooms: &mut HashMap<AuctionId, Arc<Room>>, room: &Arc<Room>, why: RouteError) {
         if rooms.get(&room.id).is_some_and(|r| Arc::ptr_eq(r, room)) {
             rooms.remove(&room.id);
         }
         metrics::rooms(rooms.len());
-        room.door.send_replace(Door::Gone(why));
+        room.status.send_replace(RoomStatus::Gone(why));
         room.stop.cancel();
     }
 

@@ -3,7 +3,7 @@
 //! Guests are skipped, because their ids contain their names.
 
 use super::Room;
-use crate::{accounts::name_cache::is_member, dto::Say};
+use crate::{accounts::name_cache::is_registered, dto::ServerFrame};
 use auction::{Event, Id};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -13,23 +13,23 @@ use std::{
 use tokio::sync::mpsc;
 
 /// Capacity of the lookup queue. A dropped user is queued again by the next bid.
-pub(super) const WAITING_MAX: usize = 64;
+pub(super) const QUEUE_CAPACITY: usize = 64;
 /// Names in the frame.
-const TOLD_MAX: usize = 64;
-const AGAIN: Duration = Duration::from_secs(1);
+const MAX_NAMES: usize = 64;
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 impl Room {
     /// Queues a lookup if the id belongs to a registered user.
-    pub(super) fn appears(&self, id: Option<&Id>) {
-        if let Some(id) = id.filter(|id| is_member(id)) {
-            let _ = self.unnamed.try_send(id.clone());
+    pub(super) fn queue_name(&self, id: Option<&Id>) {
+        if let Some(id) = id.filter(|id| is_registered(id)) {
+            let _ = self.name_lookups.try_send(id.clone());
         }
     }
 
     /// Queues lookups for an event's actor and leading bidder.
-    pub(super) fn appear_in(&self, event: &Event) {
-        self.appears(event.actor.as_ref());
-        self.appears(
+    pub(super) fn queue_names_of(&self, event: &Event) {
+        self.queue_name(event.actor.as_ref());
+        self.queue_name(
             event
                 .leader
                 .as_ref()
@@ -39,31 +39,34 @@ impl Room {
 }
 
 /// Resolves queued names and publishes changes.
-pub(super) async fn tell(room: Arc<Room>, mut unnamed: mpsc::Receiver<Id>) {
-    let mut told: VecDeque<(Id, Option<String>)> = VecDeque::new();
-    while let Some(id) = unnamed.recv().await {
+pub(super) async fn publish_names(room: Arc<Room>, mut lookups: mpsc::Receiver<Id>) {
+    let mut published: VecDeque<(Id, Option<String>)> = VecDeque::new();
+    while let Some(id) = lookups.recv().await {
         let Ok(name) = room.state.name_of(&id).await else {
-            tokio::time::sleep(AGAIN).await;
-            room.appears(Some(&id));
+            tokio::time::sleep(RETRY_DELAY).await;
+            room.queue_name(Some(&id));
             continue;
         };
-        if told.iter().any(|(known, called)| *known == id && *called == name) {
+        if published
+            .iter()
+            .any(|(known, known_name)| *known == id && *known_name == name)
+        {
             continue;
         }
-        told.retain(|(known, _)| *known != id);
-        if told.len() >= TOLD_MAX {
-            told.pop_front();
+        published.retain(|(known, _)| *known != id);
+        if published.len() >= MAX_NAMES {
+            published.pop_front();
         }
-        told.push_back((id, name));
-        let names = told
+        published.push_back((id, name));
+        let names = published
             .iter()
             .filter_map(|(id, name)| Some((id.as_str(), name.as_deref()?)));
         let names: BTreeMap<&str, &str> = names.collect();
-        let frame = room.encode(&Say::Names {
+        let frame = room.encode(&ServerFrame::Names {
             a: room.id.as_str(),
             names,
         });
-        room.board.lock().names.set(frame);
-        room.audience.wake();
+        room.buffers.lock().names.set(frame);
+        room.fanout.wake();
     }
 }

@@ -4,40 +4,40 @@
 //! move between edges, so they are estimated with a HyperLogLog. Merging is commutative and idempotent, so both sides
 //! send their whole sketch, and a new leader recovers the estimate within one round.
 
-use crate::{ports::Felt, redis_state::WATCHING_MS};
+use crate::{ports::ReactionCounts, redis_state::PRESENCE_TTL_MS};
 use placement::NodeId;
 use std::collections::HashMap;
 
 /// Number of registers. The standard error is about 3%, and small counts are nearly exact.
-const SKETCH: usize = 1_024;
+const REGISTERS: usize = 1_024;
 
 /// An edge's report of its viewers of one auction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Crowd {
+pub struct PresenceReport {
     /// The reporting edge.
     pub edge: NodeId,
     /// Reactions since the previous report.
-    pub felt: Felt,
+    pub felt: ReactionCounts,
     /// Current viewers on that edge.
     pub viewers: u64,
     /// Unique viewers on all edges, as far as that edge knows.
-    pub came: Sketch,
+    pub came: HyperLogLog,
 }
 
 /// The leader's response to a report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Others {
+pub struct RemotePresence {
     /// Current viewers on the other edges.
     pub viewers: u64,
     /// Unique viewers on all edges.
-    pub came: Sketch,
+    pub came: HyperLogLog,
 }
 
 /// A HyperLogLog sketch of viewers. Either empty or `REGISTERS` bytes long.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Sketch(Vec<u8>);
+pub struct HyperLogLog(Vec<u8>);
 
-impl Sketch {
+impl HyperLogLog {
     /// The wire encoding.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
@@ -46,49 +46,49 @@ impl Sketch {
 
     /// Adds a hash from [`viewer_hash`].
     pub(crate) fn add(&mut self, who: u64) {
-        self.0.resize(SKETCH, 0);
+        self.0.resize(REGISTERS, 0);
         // The top ten bits select the register, which keeps the longest run of leading zeros in the other bits.
         let zeros = ((who << 10) | (1 << 9)).leading_zeros() as u8;
-        let byte = &mut self.0[(who >> 54) as usize];
-        *byte = (zeros + 1).max(*byte);
+        let register = &mut self.0[(who >> 54) as usize];
+        *register = (zeros + 1).max(*register);
     }
 
-    pub(crate) fn merge(&mut self, other: &Sketch) {
+    pub(crate) fn merge(&mut self, other: &HyperLogLog) {
         if !other.0.is_empty() {
-            self.0.resize(SKETCH, 0);
+            self.0.resize(REGISTERS, 0);
         }
         let both = self.0.iter_mut().zip(&other.0);
-        both.for_each(|(byte, other)| *byte = (*byte).max(*other));
+        both.for_each(|(register, other)| *register = (*register).max(*other));
     }
 
     /// Estimates the number of distinct viewers.
-    pub(crate) fn people(&self) -> u64 {
+    pub(crate) fn estimate(&self) -> u64 {
         if self.0.is_empty() {
             return 0;
         }
-        let size = SKETCH as f64;
-        let sum: f64 = self.0.iter().map(|byte| (-f64::from(*byte)).exp2()).sum();
+        let size = REGISTERS as f64;
+        let sum: f64 = self.0.iter().map(|register| (-f64::from(*register)).exp2()).sum();
         let many = 0.7213 / (1.0 + 1.079 / size) * size * size / sum;
         // Use linear counting for small cardinalities.
-        let free = self.0.iter().filter(|byte| **byte == 0).count() as f64;
+        let free = self.0.iter().filter(|register| **register == 0).count() as f64;
         let few = many <= 2.5 * size && free > 0.0;
         let people = if few { size * (size / free).ln() } else { many };
         people.round() as u64
     }
 }
 
-impl From<&[u8]> for Sketch {
-    fn from(told: &[u8]) -> Sketch {
-        let mut bytes = told.to_vec();
+impl From<&[u8]> for HyperLogLog {
+    fn from(encoded: &[u8]) -> HyperLogLog {
+        let mut bytes = encoded.to_vec();
         if !bytes.is_empty() {
-            bytes.resize(SKETCH, 0);
+            bytes.resize(REGISTERS, 0);
         }
-        Sketch(bytes)
+        HyperLogLog(bytes)
     }
 }
 
 /// A hash of a viewer's id or address that is the same on every edge.
-pub(crate) fn number_of(name: &str) -> u64 {
+pub(crate) fn viewer_hash(name: &str) -> u64 {
     let digest = ring::digest::digest(&ring::digest::SHA256, name.as_bytes());
     let first = digest.as_ref().first_chunk();
     first.map_or(0, |first| u64::from_le_bytes(*first))
@@ -96,22 +96,22 @@ pub(crate) fn number_of(name: &str) -> u64 {
 
 /// The leader's aggregate of the reports for one auction.
 #[derive(Debug, Default)]
-pub(crate) struct Tally {
+pub(crate) struct PresenceTally {
     /// Each edge's viewer count and the time of its report.
     edges: HashMap<NodeId, (u64, u64)>,
-    came: Sketch,
+    came: HyperLogLog,
 }
 
-impl Tally {
+impl PresenceTally {
     /// Records a report and returns the other edges' counts.
-    pub(crate) fn hear(&mut self, crowd: &Crowd, now_ms: u64) -> Others {
-        let lasts = |said_ms: u64| now_ms.saturating_sub(said_ms) < WATCHING_MS;
+    pub(crate) fn record(&mut self, report: &PresenceReport, now_ms: u64) -> RemotePresence {
+        let is_recent = |reported_ms: u64| now_ms.saturating_sub(reported_ms) < PRESENCE_TTL_MS;
         self.edges
-            .retain(|edge, (_, said_ms)| *edge != crowd.edge && lasts(*said_ms));
+            .retain(|edge, (_, reported_ms)| *edge != report.edge && is_recent(*reported_ms));
         let viewers = self.edges.values().map(|(viewers, _)| viewers).sum();
-        self.edges.insert(crowd.edge, (crowd.viewers, now_ms));
-        self.came.merge(&crowd.came);
-        Others {
+        self.edges.insert(report.edge, (report.viewers, now_ms));
+        self.came.merge(&report.came);
+        RemotePresence {
             viewers,
             came: self.came.clone(),
         }
@@ -122,14 +122,14 @@ impl Tally {
 mod tests {
     use super::*;
 
-    fn people(who: std::ops::Range<u64>) -> Sketch {
-        let mut sketch = Sketch::default();
-        who.for_each(|n| sketch.add(number_of(&format!("p{n}"))));
+    fn people(who: std::ops::Range<u64>) -> HyperLogLog {
+        let mut sketch = HyperLogLog::default();
+        who.for_each(|n| sketch.add(viewer_hash(&format!("p{n}"))));
         sketch
     }
 
     #[test]
-    fn people_are_counted_once_wherever_they_come() {
+    fn merged_sketches_count_each_viewer_once() {
         // local viewers | remote viewers | expected | tolerance
         for (here, there, many, wrong) in [
             (0..0, 0..0, 0, 0),
@@ -141,33 +141,33 @@ mod tests {
         ] {
             let (mut all, there) = (people(here), people(there));
             for _ in 0..2 {
-                all.merge(&Sketch::from(there.bytes()));
+                all.merge(&HyperLogLog::from(there.bytes()));
             }
-            assert!(all.people().abs_diff(many) <= wrong, "{} of {many}", all.people());
+            assert!(all.estimate().abs_diff(many) <= wrong, "{} of {many}", all.estimate());
         }
     }
 
     #[test]
-    fn an_edge_hears_of_the_others_until_they_are_silent() {
-        let mut tally = Tally::default();
+    fn reports_count_until_they_expire() {
+        let mut tally = PresenceTally::default();
         // at_ms | edge | its viewers | viewers elsewhere | unique viewers
         for (at_ms, edge, viewers, others, came) in [
             (0, 1, 5, 0, 1),
             (10, 2, 3, 5, 2),
             (20, 1, 4, 3, 2),
             (30, 3, 0, 7, 3),
-            (WATCHING_MS + 15, 1, 4, 0, 3),
-            (WATCHING_MS + 16, 2, 1, 4, 3),
+            (PRESENCE_TTL_MS + 15, 1, 4, 0, 3),
+            (PRESENCE_TTL_MS + 16, 2, 1, 4, 3),
         ] {
-            let crowd = Crowd {
+            let report = PresenceReport {
                 edge: NodeId(edge),
                 viewers,
                 came: people(edge..edge + 1),
-                ..Crowd::default()
+                ..PresenceReport::default()
             };
-            let heard = tally.hear(&crowd, at_ms);
-            let told = (heard.viewers, heard.came.people());
-            assert_eq!(told, (others, came), "{edge} at {at_ms}");
+            let response = tally.record(&report, at_ms);
+            let encoded = (response.viewers, response.came.estimate());
+            assert_eq!(encoded, (others, came), "{edge} at {at_ms}");
         }
     }
 }

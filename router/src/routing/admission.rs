@@ -34,7 +34,7 @@ use tokio::sync::oneshot;
 /// Minimum credit, so that a slow shard still makes progress.
 const CREDIT_MIN: usize = 8;
 /// Target rate of retries per shard.
-const RETURNS_PER_S: f64 = 2_000.0;
+const RETRIES_PER_S: f64 = 2_000.0;
 /// Bounds of the retry delay.
 const RETRY_MS: (f64, f64) = (40.0, 2_000.0);
 
@@ -46,133 +46,133 @@ pub(crate) struct Busy {
 
 /// Admission control for all shards.
 #[derive(Default)]
-pub(crate) struct Gates {
-    gates: Mutex<HashMap<ShardId, Arc<Gate>>>,
+pub(crate) struct AdmissionControl {
+    gates: Mutex<HashMap<ShardId, Arc<ShardGate>>>,
 }
 
-impl Gates {
+impl AdmissionControl {
     /// Waits for a permit to send a bid. `credit` is this edge's share of the leader's current grant.
-    pub(crate) async fn enter(&self, shard: ShardId, auction: &AuctionId, credit: usize) -> Result<Place, Busy> {
+    pub(crate) async fn acquire(&self, shard: ShardId, auction: &AuctionId, credit: usize) -> Result<Permit, Busy> {
         let gate = self.gates.lock().entry(shard).or_default().clone();
-        let waits = {
+        let waiter = {
             let mut state = gate.state.lock();
             state.credit = credit.max(CREDIT_MIN);
-            if state.waiting == 0 && state.flying < state.credit {
-                state.flying += 1;
+            if state.waiting == 0 && state.in_flight < state.credit {
+                state.in_flight += 1;
                 drop(state);
-                metrics::waited_at_the_gate(Duration::ZERO);
-                return Ok(Place(Some(gate)));
+                metrics::admission_wait(Duration::ZERO);
+                return Ok(Permit(Some(gate)));
             }
             if !state.has_room(auction) {
-                return Err(state.turn_away(Instant::now()));
+                return Err(state.reject(Instant::now()));
             }
             state.push(auction)
         };
         // The credit may have grown since the last dispatch.
-        gate.let_out();
+        gate.dispatch();
         let since = Instant::now();
-        match waits.await {
-            Ok(place) => {
-                metrics::waited_at_the_gate(since.elapsed());
-                Ok(place)
+        match waiter.await {
+            Ok(permit) => {
+                metrics::admission_wait(since.elapsed());
+                Ok(permit)
             }
             // Senders are never dropped unused. If one were, its bid would not have been applied.
-            Err(_) => Err(gate.state.lock().turn_away(Instant::now())),
+            Err(_) => Err(gate.state.lock().reject(Instant::now())),
         }
     }
 }
 
 /// Admission control for one shard.
 #[derive(Default)]
-struct Gate {
-    state: Mutex<State>,
+struct ShardGate {
+    state: Mutex<GateState>,
 }
 
 #[derive(Default)]
-struct State {
+struct GateState {
     credit: usize,
-    flying: usize,
+    in_flight: usize,
     waiting: usize,
-    lanes: HashMap<AuctionId, VecDeque<oneshot::Sender<Place>>>,
-    turns: VecDeque<AuctionId>,
+    queues: HashMap<AuctionId, VecDeque<oneshot::Sender<Permit>>>,
+    round_robin: VecDeque<AuctionId>,
     /// Recent rejections, decaying exponentially with a time constant of one second.
-    turned: f64,
-    turned_at: Option<Instant>,
+    rejections: f64,
+    rejected_at: Option<Instant>,
 }
 
-impl State {
+impl GateState {
     /// Queue space equals the credit, so a bid waits for about two round trips at most.
     fn has_room(&self, auction: &AuctionId) -> bool {
         let free = self.credit.saturating_sub(self.waiting).max(1);
-        let depth = self.lanes.get(auction).map_or(0, VecDeque::len);
+        let depth = self.queues.get(auction).map_or(0, VecDeque::len);
         // The second condition bounds the total when many auctions each use their guaranteed slot.
         depth < free && self.waiting < self.credit * 2
     }
 
-    fn push(&mut self, auction: &AuctionId) -> oneshot::Receiver<Place> {
-        let (place, waits) = oneshot::channel();
-        let lane = self.lanes.entry(auction.clone()).or_default();
-        if lane.is_empty() {
-            self.turns.push_back(auction.clone());
+    fn push(&mut self, auction: &AuctionId) -> oneshot::Receiver<Permit> {
+        let (permit, waiter) = oneshot::channel();
+        let queue = self.queues.entry(auction.clone()).or_default();
+        if queue.is_empty() {
+            self.round_robin.push_back(auction.clone());
         }
-        lane.push_back(place);
+        queue.push_back(permit);
         self.waiting += 1;
-        waits
+        waiter
     }
 
     /// The next waiter in round-robin order, if there is credit.
-    fn next(&mut self) -> Option<oneshot::Sender<Place>> {
-        if self.flying >= self.credit {
+    fn next(&mut self) -> Option<oneshot::Sender<Permit>> {
+        if self.in_flight >= self.credit {
             return None;
         }
-        let auction = self.turns.pop_front()?;
-        let lane = self.lanes.get_mut(&auction)?;
-        let next = lane.pop_front();
-        if lane.is_empty() {
-            self.lanes.remove(&auction);
+        let auction = self.round_robin.pop_front()?;
+        let queue = self.queues.get_mut(&auction)?;
+        let next = queue.pop_front();
+        if queue.is_empty() {
+            self.queues.remove(&auction);
         } else {
-            self.turns.push_back(auction);
+            self.round_robin.push_back(auction);
         }
         self.waiting -= usize::from(next.is_some());
-        self.flying += usize::from(next.is_some());
+        self.in_flight += usize::from(next.is_some());
         next
     }
 
-    fn turn_away(&mut self, now: Instant) -> Busy {
-        let passed = self
-            .turned_at
+    fn reject(&mut self, now: Instant) -> Busy {
+        let elapsed = self
+            .rejected_at
             .map_or(Duration::ZERO, |at| now.saturating_duration_since(at));
-        self.turned = self.turned * (-passed.as_secs_f64()).exp() + 1.0;
-        self.turned_at = Some(now);
-        let wait = (self.turned / RETURNS_PER_S * 1e3).clamp(RETRY_MS.0, RETRY_MS.1);
+        self.rejections = self.rejections * (-elapsed.as_secs_f64()).exp() + 1.0;
+        self.rejected_at = Some(now);
+        let wait = (self.rejections / RETRIES_PER_S * 1e3).clamp(RETRY_MS.0, RETRY_MS.1);
         Busy {
             retry_after_ms: wait as u32,
         }
     }
 }
 
-impl Gate {
+impl ShardGate {
     /// Hands out permits while there is credit. Sends outside the lock, because dropping a permit takes the lock.
-    fn let_out(self: &Arc<Gate>) {
+    fn dispatch(self: &Arc<ShardGate>) {
         loop {
             let Some(next) = self.state.lock().next() else { return };
             // The waiter is gone. Release the permit here, because its `Drop` would recurse once per cancelled waiter.
-            if let Err(mut place) = next.send(Place(Some(self.clone()))) {
-                place.0 = None;
-                self.state.lock().flying -= 1;
+            if let Err(mut permit) = next.send(Permit(Some(self.clone()))) {
+                permit.0 = None;
+                self.state.lock().in_flight -= 1;
             }
         }
     }
 }
 
 /// The right to have one bid in flight. Released on drop.
-pub(crate) struct Place(Option<Arc<Gate>>);
+pub(crate) struct Permit(Option<Arc<ShardGate>>);
 
-impl Drop for Place {
+impl Drop for Permit {
     fn drop(&mut self) {
         if let Some(gate) = self.0.take() {
-            gate.state.lock().flying -= 1;
-            gate.let_out();
+            gate.state.lock().in_flight -= 1;
+            gate.dispatch();
         }
     }
 }
@@ -190,48 +190,54 @@ mod tests {
         Id::parse(name).unwrap()
     }
 
-    type Entering<'a> = std::pin::Pin<Box<dyn Future<Output = Result<Place, Busy>> + 'a>>;
+    type Acquiring<'a> = std::pin::Pin<Box<dyn Future<Output = Result<Permit, Busy>> + 'a>>;
 
     /// Polls an acquisition once, and returns its result, if any, and the future.
-    fn come<'a>(
-        gates: &'a Gates,
+    fn poll_acquire<'a>(
+        gates: &'a AdmissionControl,
         auction: &'a AuctionId,
         credit: usize,
-    ) -> (Option<Result<Place, Busy>>, Entering<'a>) {
-        let mut entering: Entering<'a> = Box::pin(gates.enter(SHARD, auction, credit));
-        (entering.as_mut().now_or_never(), entering)
+    ) -> (Option<Result<Permit, Busy>>, Acquiring<'a>) {
+        let mut acquiring: Acquiring<'a> = Box::pin(gates.acquire(SHARD, auction, credit));
+        (acquiring.as_mut().now_or_never(), acquiring)
     }
 
     #[test]
-    fn no_more_fly_than_are_granted_and_the_next_goes_when_one_is_back() {
-        let (gates, a) = (Gates::default(), id("a"));
-        let mut flying: Vec<Place> = (0..10).map(|_| come(&gates, &a, 10).0.unwrap().ok().unwrap()).collect();
-        let (none, mut waits) = come(&gates, &a, 10);
+    fn in_flight_bids_are_limited_to_the_credit() {
+        let (gates, a) = (AdmissionControl::default(), id("a"));
+        let mut in_flight: Vec<Permit> = (0..10)
+            .map(|_| poll_acquire(&gates, &a, 10).0.unwrap().ok().unwrap())
+            .collect();
+        let (none, mut waiter) = poll_acquire(&gates, &a, 10);
         assert!(none.is_none(), "the eleventh waits");
-        assert!(waits.as_mut().now_or_never().is_none());
-        flying.pop();
-        assert!(waits.as_mut().now_or_never().unwrap().is_ok(), "a place was free");
+        assert!(waiter.as_mut().now_or_never().is_none());
+        in_flight.pop();
+        assert!(waiter.as_mut().now_or_never().unwrap().is_ok(), "a permit was released");
     }
 
     #[test]
-    fn a_hot_auction_is_turned_away_and_a_newcomer_finds_room_and_goes_next() {
-        let (gates, hot, quiet) = (Gates::default(), id("hot"), id("quiet"));
-        let mut flying: Vec<Place> = (0..10)
-            .map(|_| come(&gates, &hot, 10).0.unwrap().ok().unwrap())
+    fn a_hot_auction_is_shed_without_starving_a_quiet_one() {
+        let (gates, hot, quiet) = (AdmissionControl::default(), id("hot"), id("quiet"));
+        let mut in_flight: Vec<Permit> = (0..10)
+            .map(|_| poll_acquire(&gates, &hot, 10).0.unwrap().ok().unwrap())
             .collect();
         let mut waiting = Vec::new();
-        let mut turned = 0;
+        let mut rejections = 0;
         for _ in 0..100 {
-            match come(&gates, &hot, 10) {
-                (None, waits) => waiting.push(waits),
-                (Some(Err(_)), _) => turned += 1,
-                (Some(Ok(_)), _) => panic!("more fly than were granted"),
+            match poll_acquire(&gates, &hot, 10) {
+                (None, waiter) => waiting.push(waiter),
+                (Some(Err(_)), _) => rejections += 1,
+                (Some(Ok(_)), _) => panic!("in-flight bids exceed the credit"),
             }
         }
-        assert_eq!((waiting.len(), turned), (5, 95), "half of the room is the hot one's");
-        let (none, mut newcomer) = come(&gates, &quiet, 10);
+        assert_eq!(
+            (waiting.len(), rejections),
+            (5, 95),
+            "the hot auction gets half of the queue space"
+        );
+        let (none, mut newcomer) = poll_acquire(&gates, &quiet, 10);
         assert!(none.is_none(), "the newcomer found room");
-        flying.truncate(8);
+        in_flight.truncate(8);
         // Keep the permits, because dropping one admits the next waiter.
         let second = newcomer.as_mut().now_or_never().unwrap();
         assert!(second.is_ok(), "second, after one of the hot auction's five");
@@ -240,34 +246,36 @@ mod tests {
     }
 
     #[test]
-    fn who_leaves_while_waiting_gives_the_place_to_the_next() {
-        let (gates, a) = (Gates::default(), id("a"));
-        let mut flying: Vec<Place> = (0..8).map(|_| come(&gates, &a, 8).0.unwrap().ok().unwrap()).collect();
-        let (_, first) = come(&gates, &a, 8);
-        let (_, mut second) = come(&gates, &a, 8);
+    fn a_cancelled_waiter_passes_its_permit_on() {
+        let (gates, a) = (AdmissionControl::default(), id("a"));
+        let mut in_flight: Vec<Permit> = (0..8)
+            .map(|_| poll_acquire(&gates, &a, 8).0.unwrap().ok().unwrap())
+            .collect();
+        let (_, first) = poll_acquire(&gates, &a, 8);
+        let (_, mut second) = poll_acquire(&gates, &a, 8);
         drop(first);
-        flying.pop();
+        in_flight.pop();
         assert!(second.as_mut().now_or_never().unwrap().is_ok());
-        drop(flying);
+        drop(in_flight);
         drop(second);
         let gate = gates.gates.lock()[&SHARD].clone();
         let state = gate.state.lock();
         assert_eq!(
-            (state.flying, state.waiting, state.lanes.len()),
+            (state.in_flight, state.waiting, state.queues.len()),
             (0, 0, 0),
             "nothing leaks"
         );
     }
 
     #[test]
-    fn the_more_are_turned_away_the_later_they_come_back() {
-        let (mut state, now) = (State::default(), Instant::now());
-        let first = state.turn_away(now).retry_after_ms;
-        let crowd = (0..3_000).map(|_| state.turn_away(now).retry_after_ms).max().unwrap();
-        let storm = (0..100_000).map(|_| state.turn_away(now).retry_after_ms).max().unwrap();
+    fn the_retry_delay_grows_with_the_rejection_rate() {
+        let (mut state, now) = (GateState::default(), Instant::now());
+        let first = state.reject(now).retry_after_ms;
+        let crowd = (0..3_000).map(|_| state.reject(now).retry_after_ms).max().unwrap();
+        let storm = (0..100_000).map(|_| state.reject(now).retry_after_ms).max().unwrap();
         assert_eq!((first, storm), (40, 2_000));
         assert!((1_400..=1_600).contains(&crowd), "{crowd} ms for 3,000 in a second");
-        let later = state.turn_away(now + Duration::from_secs(20)).retry_after_ms;
-        assert_eq!(later, 40, "a storm is forgotten");
+        let later = state.reject(now + Duration::from_secs(20)).retry_after_ms;
+        assert_eq!(later, 40, "the rejection rate decays");
     }
 }

@@ -1,12 +1,13 @@
-//! The lists that all auctions leave in the end, `live` and `scheduled`, where the archive is a database.
+//! Serves the `live` and `scheduled` search lists from the shards when the archive is a shared database.
 //!
-//! There each row that has left is a tombstone, and whoever reads the list walks over those of the whole day
-//! (docs/design/storage.md). But which auctions are in these lists their shards know, and better. All that the archive
-//! has to add is when each began, and that never changes. So an edge reads the list once, and from then on asks for
-//! each newcomer by its id.
+//! Every auction eventually leaves these lists, so in Cassandra a read would scan a whole day of tombstones
+//! (`docs/design/storage.md`). The shards already know the members. Only each start time comes from the archive, and it
+//! never changes, so an edge reads the list once and then looks up new auctions by id.
 
-use super::handlers::away;
-use crate::{auctions::queries::listed, edge::State, http::problem::Problem, util::single_flight::Shared};
+use super::handlers::archive_unavailable;
+use crate::{
+    auctions::queries::active_auctions, edge::AppState, http::problem::Problem, util::single_flight::SingleFlight,
+};
 use archive::{Archive, Entry, Place, Told};
 use auction::{AuctionView, Phase};
 use futures_util::future::try_join_all;
@@ -20,90 +21,98 @@ use std::{
     time::Duration,
 };
 
-/// Their names.
+/// The lists served from here.
 pub(crate) const LISTS: [&str; 2] = ["live", "scheduled"];
-/// Rows that are read of the list at first; others are asked for by id, so many at a time.
-const FIRST: usize = 10_000;
-const TOGETHER: usize = 64;
+/// Rows in the initial read, and concurrent lookups by id afterwards.
+const INITIAL_ROWS: usize = 10_000;
+const LOOKUP_BATCH: usize = 64;
 
-/// What an edge knows of them.
 #[derive(Default)]
-pub(crate) struct Passing {
-    /// By list, the newest first.
-    rows: Shared<String, Result<Arc<Vec<Entry>>, Problem>>,
-    /// When those that are live began, unix ms.
-    began: Mutex<HashMap<Arc<str>, u64>>,
-    /// The archive was asked for its list.
+pub(crate) struct ActiveCache {
+    /// Rows by list, newest first.
+    rows: SingleFlight<String, Result<Arc<Vec<Entry>>, Problem>>,
+    /// Start times of live auctions, in Unix milliseconds.
+    start_times: Mutex<HashMap<Arc<str>, u64>>,
+    /// The initial read was attempted.
     is_read: AtomicBool,
 }
 
-/// At most `many` rows of one of `LISTS` behind a place.
+/// Up to `limit` rows of one of [`LISTS`], after a position.
 pub(crate) async fn list(
-    state: &Arc<State>,
+    state: &Arc<AppState>,
     archive: &Archive,
     list: &str,
     after: Option<&Place>,
-    many: usize,
+    limit: usize,
 ) -> Result<Vec<Entry>, Problem> {
-    let fresh = Duration::from_millis(state.options.list_cache_ms);
-    let gathering = Box::pin(gather(state, archive, list));
-    let rows = state.passing.rows.get(list.to_owned(), fresh, gathering).await?;
+    let ttl = Duration::from_millis(state.options.list_cache_ms);
+    let fetch = Box::pin(fetch_list(state, archive, list));
+    let rows = state.active_cache.rows.get(list.to_owned(), ttl, fetch).await?;
     let from = after.map_or(0, |(at_ms, id)| {
         rows.partition_point(|row| (*at_ms, &*row.auction) <= (row.at_ms, id.as_str()))
     });
-    Ok(rows[from..].iter().take(many).cloned().collect())
+    Ok(rows[from..].iter().take(limit).cloned().collect())
 }
 
-async fn gather(state: &Arc<State>, archive: &Archive, list: &str) -> Result<Arc<Vec<Entry>>, Problem> {
-    let listed = listed(state).await?;
+async fn fetch_list(state: &Arc<AppState>, archive: &Archive, list: &str) -> Result<Arc<Vec<Entry>>, Problem> {
+    let active = active_auctions(state).await?;
     let of = |phases: &[Phase]| -> Vec<&AuctionView> {
-        listed
+        active
             .views
             .iter()
             .filter(|view| phases.contains(&view.phase))
             .collect()
     };
     let mut rows: Vec<Entry> = if list == "live" {
-        state.passing.live(archive, &of(&[Phase::Live, Phase::Paused])).await?
+        state
+            .active_cache
+            .live(archive, &of(&[Phase::Live, Phase::Paused]))
+            .await?
     } else {
-        let to_come = of(&[Phase::Scheduled]).into_iter();
-        to_come.filter_map(|view| row(view, view.start_wall_ms?)).collect()
+        let scheduled = of(&[Phase::Scheduled]).into_iter();
+        scheduled.filter_map(|view| row(view, view.start_wall_ms?)).collect()
     };
     rows.sort_by(|one, other| (other.at_ms, &one.auction).cmp(&(one.at_ms, &other.auction)));
     Ok(Arc::new(rows))
 }
 
-impl Passing {
-    /// Rows of those whose beginning is archived.
+impl ActiveCache {
+    /// Rows for the live auctions whose start is already archived.
     async fn live(&self, archive: &Archive, views: &[&AuctionView]) -> Result<Vec<Entry>, Problem> {
-        // It only saves questions: one that fails, perhaps of its tombstones, isn't tried again.
+        // The initial read only saves lookups. It may fail on tombstones and is not retried.
         if !self.is_read.swap(true, Relaxed) {
-            let rows = archive.list("live", None, FIRST).await.unwrap_or_default();
-            self.began
+            let rows = archive.list("live", None, INITIAL_ROWS).await.unwrap_or_default();
+            self.start_times
                 .lock()
                 .extend(rows.into_iter().map(|row| (row.auction, row.at_ms)));
         }
         let mut new: Vec<&str> = views.iter().map(|view| view.id.as_str()).collect();
-        new.retain(|id| !self.began.lock().contains_key(*id));
-        for some in new.chunks(TOGETHER) {
-            let asked: Vec<_> = some.iter().map(|id| archive.card(id)).collect();
-            let cards = try_join_all(asked).await.map_err(|_| away())?.into_iter().flatten();
+        new.retain(|id| !self.start_times.lock().contains_key(*id));
+        for batch in new.chunks(LOOKUP_BATCH) {
+            let lookups: Vec<_> = batch.iter().map(|id| archive.card(id)).collect();
+            let cards = try_join_all(lookups)
+                .await
+                .map_err(|_| archive_unavailable())?
+                .into_iter()
+                .flatten();
             let begun = cards.filter(|card| card.phase == archive::Phase::Live);
-            self.began
+            self.start_times
                 .lock()
                 .extend(begun.map(|card| (Arc::from(card.auction), card.at_ms)));
         }
-        let mut began = self.began.lock();
-        let rows = views.iter().filter_map(|view| row(view, *began.get(view.id.as_str())?));
+        let mut start_times = self.start_times.lock();
+        let rows = views
+            .iter()
+            .filter_map(|view| row(view, *start_times.get(view.id.as_str())?));
         let rows: Vec<Entry> = rows.collect();
-        *began = rows.iter().map(|row| (row.auction.clone(), row.at_ms)).collect();
+        *start_times = rows.iter().map(|row| (row.auction.clone(), row.at_ms)).collect();
         Ok(rows)
     }
 }
 
-/// As the archive would list it.
+/// Builds the row that the archive would return.
 fn row(view: &AuctionView, at_ms: u64) -> Option<Entry> {
-    let told = Told {
+    let fields = Told {
         title: archive::small(&view.definition.title).into(),
         seller: view.definition.seller.as_str().into(),
         currency: view.definition.terms.currency.as_str().into(),
@@ -112,6 +121,6 @@ fn row(view: &AuctionView, at_ms: u64) -> Option<Entry> {
     Some(Entry {
         at_ms,
         auction: view.id.as_str().into(),
-        told: serde_json::to_string(&told).ok()?.into(),
+        told: serde_json::to_string(&fields).ok()?.into(),
     })
 }

@@ -1,22 +1,23 @@
-//! Looking back, and for something: auctions by words, seller, price and time, the newest first.
+//! Auction search by title, seller, price and time, newest first, and the caller's bid history.
 //!
-//! What is over comes from the archive as it was; what isn't, the archive only knows to be there: how it stands is asked of its shard.
+//! Closed auctions come from the archive. For active ones the archive only supplies the id, and the shards supply the
+//! current state.
 
-use super::scatter_gather::Lists;
+use super::scatter_gather::ListReader;
 use crate::{
-    auctions::queries::{body, going_on, listed, query},
+    auctions::queries::{active_auctions, body, find_active, query},
     dto::AuctionBody,
-    edge::{Listed, State},
+    edge::{ActiveList, AppState},
     http::{
-        Caller, Peer, Signed,
+        AuthUser, Caller, Peer,
         problem::{EdgeCode, Problem},
     },
-    util::single_flight::Shared,
+    util::single_flight::SingleFlight,
 };
 use archive::{Entry, Place, Sought, Told};
 use auction::{AuctionView, Currency, Id, Phase, money::MONEY_MAX};
 use axum::{
-    extract::{Query, State as FromState, rejection::QueryRejection},
+    extract::{Query, State, rejection::QueryRejection},
     http::header,
     response::{IntoResponse, Response},
 };
@@ -31,302 +32,313 @@ use std::{
 use tokio::time;
 use utoipa::{IntoParams, ToSchema};
 
-/// Auctions of a list that are looked at for one page: it may hold less than it could, and have a `next`.
+/// Rows scanned per page. A page may therefore be short and still have a `next`.
 const SCAN: usize = 500;
-/// As long as none of them is meant so many are looked at, and for so long: an empty page helps nobody. From `SCAN` on
-/// searches take turns, so that all of them together don't keep more than one core busy.
+/// Row and time budget while nothing has matched, to avoid empty pages. Beyond `SCAN` rows, searches run one at a time,
+/// so that together they use at most one core.
 const SCAN_MAX: usize = 10_000;
 const SCAN_TIME: Duration = Duration::from_millis(500);
-/// Of these at a time, where few of them are meant.
-const PIECE: usize = 250;
+/// Rows per read when few are expected to match.
+const BATCH_ROWS: usize = 250;
 const PAGE_MAX: usize = 100;
-/// Letters of a search.
-const SEARCH_MAX: usize = 100;
+/// Maximum query length in characters.
+const MAX_QUERY_CHARS: usize = 100;
 
-/// What is looked for.
+/// Search filters and pagination.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct SearchQuery {
-    /// Words of the title, or how they begin.
+    /// Words or word prefixes of the title.
     #[param(max_length = 100)]
     q: Option<String>,
     /// `live`, `scheduled` or `closed`.
     #[param(pattern = "^(live|scheduled|closed)$")]
     state: Option<String>,
-    /// Only this seller's.
+    /// Only this seller's auctions.
     #[param(pattern = "^[A-Za-z0-9_-]{1,64}$")]
     seller: Option<String>,
-    /// Only those in this currency.
+    /// Only auctions in this currency.
     currency: Option<String>,
-    /// Price at least, and at most, in minor units.
+    /// Minimum price in minor units. `max` is the maximum.
     min: Option<u64>,
     max: Option<u64>,
-    /// Began, ended, or to begin: from then on, and before then, unix ms.
+    /// Earliest start or end time in Unix milliseconds, inclusive. `to_ms` is the exclusive upper bound.
     from_ms: Option<u64>,
     to_ms: Option<u64>,
     /// At most 100.
     limit: Option<u32>,
-    /// `next` of the page before.
+    /// The previous page's `next`.
     cursor: Option<String>,
 }
 
-/// An auction that was found.
+/// A search result.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Found)]
 pub(crate) struct Found {
-    /// When it began or is to begin, unix ms; in lists of what is over, and by price, when it ended.
+    /// The actual or scheduled start in Unix milliseconds. In lists of closed auctions and by price, the end.
     at_ms: u64,
     #[schema(value_type = AuctionBody)]
     auction: Box<RawValue>,
 }
 
-/// A page of them, the newest first.
+/// A page of search results, newest first.
 #[derive(Serialize, ToSchema)]
 #[schema(as = FoundPage)]
 pub(crate) struct FoundPage {
     items: Vec<Found>,
-    /// Ask again with it as `cursor`; `null`: that was all.
+    /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
-    /// Shards that gave no answer: their auctions are missing.
+    /// Shards that did not respond. Their auctions are missing.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     missing: Vec<u32>,
 }
 
 impl FoundPage {
-    /// As JSON: some 25 KB, written into one buffer that needn't grow.
-    fn written(&self) -> Result<Bytes, Problem> {
+    /// Serializes the page, about 25 KB, into a preallocated buffer.
+    fn to_json(&self) -> Result<Bytes, Problem> {
         let items = self.items.iter().map(|found| found.auction.get().len() + 40);
         let mut text = Vec::with_capacity(items.sum::<usize>() + 200);
-        serde_json::to_writer(&mut text, self).map_err(|_| away())?;
+        serde_json::to_writer(&mut text, self).map_err(|_| archive_unavailable())?;
         Ok(text.into())
     }
 }
 
-/// Pages that were found, as JSON, for whoever looks for the same within a moment.
-pub(crate) type Searches = Shared<SearchQuery, Result<Bytes, Problem>>;
+/// Serialized result pages, cached briefly by query.
+pub(crate) type SearchCache = SingleFlight<SearchQuery, Result<Bytes, Problem>>;
 
-/// Auctions that are meant: of some lists those that pass.
-struct Meant<'w> {
+/// A query plan: the index lists to scan and the filter to apply.
+struct QueryPlan<'w> {
     lists: Vec<String>,
-    wish: Option<&'w SearchQuery>,
+    params: Option<&'w SearchQuery>,
     sought: Sought,
-    /// Most of the list's newest are meant: as many as are wanted will do.
-    most: bool,
+    /// Most rows are expected to match, so reading one page of them suffices.
+    mostly_matches: bool,
 }
 
-impl<'w> Meant<'w> {
-    fn all(list: String) -> Meant<'w> {
-        Meant {
+impl<'w> QueryPlan<'w> {
+    fn all(list: String) -> QueryPlan<'w> {
+        QueryPlan {
             lists: vec![list],
-            wish: None,
+            params: None,
             sought: Sought::of(""),
-            most: true,
+            mostly_matches: true,
         }
     }
 
-    /// The lists that have the fewest others in them.
-    fn by(wish: &'w SearchQuery) -> Meant<'w> {
-        let sought = Sought::of(wish.q.as_deref().unwrap_or_default());
+    /// Chooses the most selective lists.
+    fn by(params: &'w SearchQuery) -> QueryPlan<'w> {
+        let sought = Sought::of(params.q.as_deref().unwrap_or_default());
         let term = sought.terms().into_iter().next();
-        // What the list itself is of, and all that is asked beside it.
-        let (lists, by_list) = match (term, &wish.seller, &wish.state) {
+        // `by_list` is true if the list alone satisfies one of the filters.
+        let (lists, by_list) = match (term, &params.seller, &params.state) {
             (Some(term), ..) => (vec![format!("word/{term}")], sought.is_simple()),
             (None, Some(seller), _) => (vec![format!("seller/{seller}")], true),
-            (None, None, state) => match (by_price(wish), state) {
+            (None, None, state) => match (by_price(params), state) {
                 (Some(lists), _) => (lists, false),
                 (None, Some(state)) => (vec![state.clone()], true),
                 (None, None) => (vec!["all".into()], false),
             },
         };
-        let asked = [
-            wish.q.as_ref().is_some_and(|q| !q.trim().is_empty()),
-            wish.seller.is_some(),
-            wish.state.is_some(),
-            wish.currency.is_some(),
-            wish.min.is_some() || wish.max.is_some(),
+        let filters = [
+            params.q.as_ref().is_some_and(|q| !q.trim().is_empty()),
+            params.seller.is_some(),
+            params.state.is_some(),
+            params.currency.is_some(),
+            params.min.is_some() || params.max.is_some(),
         ];
-        let asked = asked.iter().filter(|asked| **asked).count();
-        Meant {
-            most: asked <= usize::from(by_list),
+        let filters = filters.iter().filter(|filters| **filters).count();
+        QueryPlan {
+            mostly_matches: filters <= usize::from(by_list),
             lists,
-            wish: Some(wish),
+            params: Some(params),
             sought,
         }
     }
 
-    /// Whether an auction is meant. (When it began or ended says its place in the list.)
-    fn has(&self, told: &Told<'_>, phase: &str) -> bool {
-        let Some(wish) = self.wish else { return true };
-        let is = |wanted: &Option<String>, is: &str| wanted.as_deref().is_none_or(|wanted| wanted == is);
-        is(&wish.state, phase)
-            && is(&wish.seller, &told.seller)
-            && is(&wish.currency, &told.currency)
-            && told
-                .price
-                .is_none_or(|price| wish.min.is_none_or(|min| price >= min) && wish.max.is_none_or(|max| price <= max))
-            && self.sought.is_in(&told.title)
+    /// Whether an auction passes the filter. The time range is applied through the list position.
+    fn matches(&self, fields: &Told<'_>, phase: &str) -> bool {
+        let Some(params) = self.params else { return true };
+        let is = |expected: &Option<String>, is: &str| expected.as_deref().is_none_or(|expected| expected == is);
+        is(&params.state, phase)
+            && is(&params.seller, &fields.seller)
+            && is(&params.currency, &fields.currency)
+            && fields.price.is_none_or(|price| {
+                params.min.is_none_or(|min| price >= min) && params.max.is_none_or(|max| price <= max)
+            })
+            && self.sought.is_in(&fields.title)
     }
 }
 
-/// Where auctions lie that cost so much, if a currency is named. (What isn't over has no lists by price: it changes with each bid.)
-fn by_price(wish: &SearchQuery) -> Option<Vec<String>> {
-    let currency = wish.currency.as_deref()?;
+/// The price-bucket lists for a query with a currency. Active auctions are not indexed by price, which changes with
+/// every bid, so their lists are added whole.
+fn by_price(params: &SearchQuery) -> Option<Vec<String>> {
+    let currency = params.currency.as_deref()?;
     Currency::parse(currency)?;
-    let going_on: &[&str] = match wish.state.as_deref() {
+    let active_lists: &[&str] = match params.state.as_deref() {
         None => &crate::search::active_cache::LISTS,
         Some("closed") => &[],
         Some(_) => return None,
     };
-    let most = wish.max.map_or(MONEY_MAX, |max| max.min(MONEY_MAX));
-    let over = archive::priced(currency, wish.min.unwrap_or(0)..=most);
-    Some(over.chain(going_on.iter().map(|list| (*list).to_owned())).collect())
+    let most = params.max.map_or(MONEY_MAX, |max| max.min(MONEY_MAX));
+    let closed = archive::priced(currency, params.min.unwrap_or(0)..=most);
+    Some(
+        closed
+            .chain(active_lists.iter().map(|list| (*list).to_owned()))
+            .collect(),
+    )
 }
 
-fn wrong(what: &str) -> Problem {
-    Problem::edge(EdgeCode::BadRequest).because(what)
+fn bad_request(what: &str) -> Problem {
+    Problem::edge(EdgeCode::BadRequest).with_detail(what)
 }
 
-pub(crate) fn away() -> Problem {
-    Problem::edge(EdgeCode::Unavailable).because("the archive gives no answer right now")
+pub(crate) fn archive_unavailable() -> Problem {
+    Problem::edge(EdgeCode::Unavailable).with_detail("the archive is unavailable")
 }
 
-/// A place in a list, as it is given out.
+/// Encodes a list position as an opaque cursor.
 pub(crate) fn cursor(at_ms: u64, id: &str) -> String {
     URL_SAFE_NO_PAD.encode(format!("{at_ms}:{id}"))
 }
 
-/// The place that a cursor names; none: the beginning.
+/// Decodes a cursor. `None` means the start of the list.
 pub(crate) fn after(cursor: Option<&str>) -> Result<Option<Place>, Problem> {
-    let place = |text: &str| {
+    let decode = |text: &str| {
         let text = String::from_utf8(URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
         let (at_ms, id) = text.split_once(':')?;
         Some((at_ms.parse().ok()?, String::from(&Id::parse(id)?)))
     };
     let cursor = cursor.filter(|cursor| !cursor.is_empty());
-    let unknown = || wrong("cursor is none of ours");
-    cursor.map(|text| place(text).ok_or_else(unknown)).transpose()
+    let unknown = || bad_request("invalid cursor");
+    cursor.map(|text| decode(text).ok_or_else(unknown)).transpose()
 }
 
-/// Auctions that are meant by all that is said, the newest first.
+/// Search auctions, newest first. All filters must match.
 #[utoipa::path(get, path = "/api/v1/search", params(SearchQuery),
     responses((status = 200, body = FoundPage), (status = 400, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn search(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Peer(peer): Peer,
     Caller(user): Caller,
-    wish: Result<Query<SearchQuery>, QueryRejection>,
+    params: Result<Query<SearchQuery>, QueryRejection>,
 ) -> Result<Response, Problem> {
-    let wish = query(wish)?;
+    let params = query(params)?;
     state.limit_read(peer, user.as_ref())?;
-    if wish.q.as_ref().is_some_and(|q| q.chars().count() > SEARCH_MAX) {
-        return Err(wrong("q: at most 100 letters"));
+    if params.q.as_ref().is_some_and(|q| q.chars().count() > MAX_QUERY_CHARS) {
+        return Err(bad_request("q: at most 100 characters"));
     }
-    if wish
+    if params
         .state
         .as_deref()
         .is_some_and(|state| !["live", "scheduled", "closed"].contains(&state))
     {
-        return Err(wrong("state: live, scheduled or closed"));
+        return Err(bad_request("state: live, scheduled or closed"));
     }
-    if wish.seller.as_deref().is_some_and(|seller| Id::parse(seller).is_none()) {
-        return Err(wrong("seller: an id"));
+    if params
+        .seller
+        .as_deref()
+        .is_some_and(|seller| Id::parse(seller).is_none())
+    {
+        return Err(bad_request("seller: must be a user id"));
     }
-    let mut after = after(wish.cursor.as_deref())?;
-    // What is too new is skipped.
-    if let Some(to_ms) = wish.to_ms
+    let mut after = after(params.cursor.as_deref())?;
+    // Start at `to_ms` if the cursor is newer.
+    if let Some(to_ms) = params.to_ms
         && after.as_ref().is_none_or(|(at_ms, _)| *at_ms >= to_ms)
     {
         after = Some((to_ms.saturating_sub(1), String::new()));
     }
-    let fresh = Duration::from_millis(state.options.list_cache_ms);
-    let meant = Meant::by(&wish);
-    let gathering = async { page(&state, &meant, wish.limit, after).await?.written() };
-    let found = state.searches.get(wish.clone(), fresh, gathering).await?;
+    let ttl = Duration::from_millis(state.options.list_cache_ms);
+    let plan = QueryPlan::by(&params);
+    let fetch = async { page(&state, &plan, params.limit, after).await?.to_json() };
+    let found = state.searches.get(params.clone(), ttl, fetch).await?;
     Ok(([(header::CONTENT_TYPE, "application/json")], found).into_response())
 }
 
-/// Which page.
+/// Pagination.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct PageQuery {
     /// At most 100.
     pub(crate) limit: Option<u32>,
-    /// `next` of the page before.
+    /// The previous page's `next`.
     pub(crate) cursor: Option<String>,
 }
 
-/// Every auction that is over and in which the caller has bid, however long ago.
+/// List all closed auctions that the caller bid on.
 #[utoipa::path(get, path = "/api/v1/me/history", params(PageQuery),
     responses((status = 200, body = FoundPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn history(
-    FromState(state): FromState<Arc<State>>,
-    Signed(user): Signed,
-    wish: Result<Query<PageQuery>, QueryRejection>,
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
+    params: Result<Query<PageQuery>, QueryRejection>,
 ) -> Result<axum::Json<FoundPage>, Problem> {
-    let wish = query(wish)?;
+    let params = query(params)?;
     state.limit_command(&user)?;
-    let own = Meant::all(format!("bidder/{}", user.id));
-    let found = page(&state, &own, wish.limit, after(wish.cursor.as_deref())?).await;
+    let own = QueryPlan::all(format!("bidder/{}", user.id));
+    let found = page(&state, &own, params.limit, after(params.cursor.as_deref())?).await;
     found.map(axum::Json)
 }
 
-/// An auction that is meant: what is shown of it, if that is known already.
+/// A matching auction, with its JSON if that is already loaded.
 struct Hit {
     at_ms: u64,
     auction: String,
     body: Option<String>,
 }
 
-/// A page of what is meant.
+/// Executes a query plan for one page.
 async fn page(
-    state: &Arc<State>,
-    meant: &Meant<'_>,
+    state: &Arc<AppState>,
+    plan: &QueryPlan<'_>,
     limit: Option<u32>,
     mut after: Option<Place>,
 ) -> Result<FoundPage, Problem> {
     let limit = limit.map_or(24, |limit| limit as usize).clamp(1, PAGE_MAX);
-    let mut lists = Lists::of(state)?;
+    let mut lists = ListReader::of(state)?;
     let until = Instant::now() + SCAN_TIME;
-    let from_ms = meant.wish.and_then(|wish| wish.from_ms).unwrap_or(0);
-    let (mut hits, mut looked, mut standing, mut turn) = (Vec::<Hit>::new(), 0, None, None);
+    let from_ms = plan.params.and_then(|params| params.from_ms).unwrap_or(0);
+    let (mut hits, mut scanned, mut active, mut permit) = (Vec::<Hit>::new(), 0, None, None);
     let next = 'pages: loop {
-        let most = meant.most && looked == 0;
-        let many = if most {
+        let most = plan.mostly_matches && scanned == 0;
+        let batch_size = if most {
             limit
         } else {
-            limit.max(PIECE / meant.lists.len().max(1))
+            limit.max(BATCH_ROWS / plan.lists.len().max(1))
         };
-        let piece = lists.piece(&meant.lists, after.as_ref(), many).await?;
-        looked += piece.rows.len().max(1);
-        for entry in piece.rows {
+        let batch = lists.next_batch(&plan.lists, after.as_ref(), batch_size).await?;
+        scanned += batch.rows.len().max(1);
+        for entry in batch.rows {
             if entry.at_ms < from_ms {
                 break 'pages None;
             }
-            if !meant.sought.may_be_in(&entry.told) {
+            if !plan.sought.may_be_in(&entry.told) {
                 continue;
             }
-            let hit = hit(state, &lists, meant, &mut standing, &entry).await?;
-            // What has just ended may still be in the list that it leaves, too.
+            let hit = hit(state, &lists, plan, &mut active, &entry).await?;
+            // An auction that just closed may be in both its old and its new list.
             let hit = hit.filter(|hit| hits.iter().all(|known| known.auction != hit.auction));
             hits.extend(hit);
             if hits.len() == limit {
                 break 'pages Some(entry.place());
             }
         }
-        after = piece.next;
+        after = batch.next;
         let enough = if hits.is_empty() { SCAN_MAX } else { SCAN };
-        if after.is_none() || looked >= enough || Instant::now() >= until {
+        if after.is_none() || scanned >= enough || Instant::now() >= until {
             break after;
         }
-        if looked >= SCAN && turn.is_none() {
-            let acquired = time::timeout_at(until.into(), state.scans.acquire()).await;
+        if scanned >= SCAN && permit.is_none() {
+            let acquired = time::timeout_at(until.into(), state.scan_permits.acquire()).await;
             let Ok(acquired) = acquired else { break after };
-            turn = Some(acquired);
+            permit = Some(acquired);
         }
     };
-    drop(turn);
-    let unread = hits.iter().filter(|hit| hit.body.is_none());
-    let bodies = lists.bodies(unread.map(|hit| hit.auction.clone()).collect()).await?;
+    drop(permit);
+    let missing_bodies = hits.iter().filter(|hit| hit.body.is_none());
+    let bodies = lists
+        .bodies(missing_bodies.map(|hit| hit.auction.clone()).collect())
+        .await?;
     let mut bodies = bodies.into_iter();
     let found = hits.into_iter().filter_map(|hit| {
         let body = hit.body.or_else(|| bodies.next().flatten())?;
@@ -335,7 +347,7 @@ async fn page(
     });
     let next = next.map(|(at_ms, id)| cursor(at_ms, &id));
     let mut missing = lists.missing;
-    missing.extend(standing.iter().flat_map(|standing| standing.missing.iter()));
+    missing.extend(active.iter().flat_map(|active| active.missing.iter()));
     Ok(FoundPage {
         items: found.collect(),
         next,
@@ -343,56 +355,56 @@ async fn page(
     })
 }
 
-/// A row of the list, if it is meant.
+/// Applies the filter to one row.
 async fn hit(
-    state: &Arc<State>,
-    lists: &Lists<'_>,
-    meant: &Meant<'_>,
-    standing: &mut Option<Listed>,
+    state: &Arc<AppState>,
+    lists: &ListReader<'_>,
+    plan: &QueryPlan<'_>,
+    active: &mut Option<ActiveList>,
     entry: &Entry,
 ) -> Result<Option<Hit>, Problem> {
-    let Ok(told) = serde_json::from_str::<Told<'_>>(&entry.told) else {
+    let Ok(fields) = serde_json::from_str::<Told<'_>>(&entry.told) else {
         return Ok(None);
     };
-    let (is_meant, body) = if told.price.is_some() {
-        (meant.has(&told, "closed"), None)
-    } else if let Some(view) = stands(state, standing, &entry.auction).await? {
+    let (is_match, body) = if fields.price.is_some() {
+        (plan.matches(&fields, "closed"), None)
+    } else if let Some(view) = active_view(state, active, &entry.auction).await? {
         let phase = match view.phase {
             Phase::Scheduled => "scheduled",
             _ => "live",
         };
         let price = Some(view.price);
-        let is_meant = meant.has(&Told { price, ..told }, phase);
-        let body = is_meant.then(|| serde_json::to_string(&body(state, view)).ok());
-        (is_meant, body.flatten())
+        let is_match = plan.matches(&Told { price, ..fields }, phase);
+        let body = is_match.then(|| serde_json::to_string(&body(state, view)).ok());
+        (is_match, body.flatten())
     } else {
-        // It has ended since the list was read; or it isn't shown any more.
+        // The auction closed since the list was read, or is no longer visible.
         let ended = lists.bodies(vec![String::from(&*entry.auction)]).await?;
         let Some(body) = ended.into_iter().next().flatten() else {
             return Ok(None);
         };
-        let is_meant = |told: Told<'_>| {
-            let title = archive::small(&told.title).into();
-            meant.has(&Told { title, ..told }, "closed")
+        let is_match = |fields: Told<'_>| {
+            let title = archive::small(&fields.title).into();
+            plan.matches(&Told { title, ..fields }, "closed")
         };
-        (serde_json::from_str(&body).is_ok_and(is_meant), Some(body))
+        (serde_json::from_str(&body).is_ok_and(is_match), Some(body))
     };
-    Ok(is_meant.then(|| Hit {
+    Ok(is_match.then(|| Hit {
         at_ms: entry.at_ms,
         auction: String::from(&*entry.auction),
         body,
     }))
 }
 
-/// How an auction that isn't over stands, as its shard was heard to say just now. None: it is over meanwhile.
-async fn stands<'s>(
-    state: &Arc<State>,
-    standing: &'s mut Option<Listed>,
+/// The current view of an active auction, or `None` if it has closed.
+async fn active_view<'s>(
+    state: &Arc<AppState>,
+    active: &'s mut Option<ActiveList>,
     auction: &str,
 ) -> Result<Option<&'s AuctionView>, Problem> {
-    let standing = match standing {
-        Some(standing) => standing,
-        None => standing.insert(listed(state).await?),
+    let active = match active {
+        Some(active) => active,
+        None => active.insert(active_auctions(state).await?),
     };
-    Ok(Id::parse(auction).and_then(|id| going_on(standing, &id)))
+    Ok(Id::parse(auction).and_then(|id| find_active(active, &id)))
 }

@@ -1,16 +1,16 @@
-//! Maps of what this edge has learned and can learn again, bounded.
+//! A size bound for hash maps that are used as caches.
 
 use std::{collections::HashMap, hash::Hash};
 
-/// Makes room for one more where there are `max`: what `lasts` no longer goes first.
-pub(crate) fn make_room<K: Hash + Eq, V>(known: &mut HashMap<K, V>, max: usize, lasts: impl Fn(&V) -> bool) {
-    if known.len() < max {
+/// Makes room for one entry in a map of `max`, by dropping the entries for which `is_valid` is false.
+pub(crate) fn make_room<K: Hash + Eq, V>(map: &mut HashMap<K, V>, max: usize, is_valid: impl Fn(&V) -> bool) {
+    if map.len() < max {
         return;
     }
-    known.retain(|_, value| lasts(value));
-    // Rather all anew than a second order of things to keep.
-    if known.len() >= max {
-        known.clear();
+    map.retain(|_, value| is_valid(value));
+    // Clearing everything is simpler than maintaining an eviction order.
+    if map.len() >= max {
+        map.clear();
     }
 }
 
@@ -18,18 +18,18 @@ pub(crate) fn make_room<K: Hash + Eq, V>(known: &mut HashMap<K, V>, max: usize, 
 mod tests {
     use super::*;
 
-    /// values, `max`, what is left of them where those above 1 last
+    /// Checks which values remain, where those above 1 are still valid.
     #[track_caller]
     fn check(values: &[u32], max: usize, left: &[u32]) {
-        let mut known: HashMap<usize, u32> = values.iter().copied().enumerate().collect();
-        make_room(&mut known, max, |value| *value > 1);
-        let mut found: Vec<u32> = known.into_values().collect();
+        let mut map: HashMap<usize, u32> = values.iter().copied().enumerate().collect();
+        make_room(&mut map, max, |value| *value > 1);
+        let mut found: Vec<u32> = map.into_values().collect();
         found.sort_unstable();
         assert_eq!(found, left, "{values:?}, {max}");
     }
 
     #[test]
-    fn what_is_over_goes_first_and_then_all() {
+    fn expired_entries_are_dropped_first() {
         check(&[1, 2], 3, &[1, 2]);
         check(&[1, 2, 3], 3, &[2, 3]);
         check(&[2, 3, 4], 3, &[]);

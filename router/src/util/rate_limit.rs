@@ -11,26 +11,31 @@ use parking_lot::Mutex;
 use std::{collections::HashMap, hash::Hash, net::IpAddr};
 
 /// An edge's rate limiters. Each has its own lock, which is held for microseconds.
-pub(crate) struct Limits {
-    pub(crate) bids: Mutex<Buckets<Id>>,
-    pub(crate) commands: Mutex<Buckets<Id>>,
-    pub(crate) chats: Mutex<Buckets<Id>>,
-    pub(crate) guests: Mutex<Buckets<IpAddr>>,
-    pub(crate) offers: Mutex<Buckets<IpAddr>>,
-    pub(crate) names: Mutex<Buckets<IpAddr>>,
-    pub(crate) reads: Mutex<Buckets<IpAddr>>,
+pub(crate) struct RateLimits {
+    pub(crate) bids: Mutex<TokenBuckets<Id>>,
+    pub(crate) commands: Mutex<TokenBuckets<Id>>,
+    pub(crate) chats: Mutex<TokenBuckets<Id>>,
+    pub(crate) guests: Mutex<TokenBuckets<IpAddr>>,
+    pub(crate) offers: Mutex<TokenBuckets<IpAddr>>,
+    pub(crate) names: Mutex<TokenBuckets<IpAddr>>,
+    pub(crate) reads: Mutex<TokenBuckets<IpAddr>>,
 }
 
-impl Limits {
+impl RateLimits {
     /// `shared` enables usage tracking for other edges.
-    pub(crate) fn new(o: &Options, shared: bool) -> Limits {
-        fn buckets<K: Hash + Eq + Clone>(o: &Options, shared: bool, per_minute: u32, burst: u32) -> Mutex<Buckets<K>> {
-            let buckets = Buckets::new(u64::from(per_minute), u64::from(burst), o.limit_keys_max);
-            Mutex::new(Buckets { shared, ..buckets })
+    pub(crate) fn new(o: &Options, shared: bool) -> RateLimits {
+        fn buckets<K: Hash + Eq + Clone>(
+            o: &Options,
+            shared: bool,
+            per_minute: u32,
+            burst: u32,
+        ) -> Mutex<TokenBuckets<K>> {
+            let buckets = TokenBuckets::new(u64::from(per_minute), u64::from(burst), o.limit_keys_max);
+            Mutex::new(TokenBuckets { shared, ..buckets })
         }
         let each_second = |rate: u32| buckets(o, shared, rate.saturating_mul(60), rate.saturating_mul(4));
         let address = |per_minute: u32| buckets(o, shared, per_minute, per_minute);
-        Limits {
+        RateLimits {
             bids: each_second(o.bids_per_s),
             commands: each_second(o.commands_per_s),
             chats: buckets(o, shared, o.chats_per_10s.saturating_mul(6), o.chats_per_10s),
@@ -49,14 +54,14 @@ impl Limits {
 
 /// One token bucket per key, with capacity `burst` and refill rate `per_minute`.
 #[derive(Debug)]
-pub(crate) struct Buckets<K> {
+pub(crate) struct TokenBuckets<K> {
     per_minute: u64,
     burst: u64,
     keys_max: usize,
     buckets: HashMap<K, Bucket>,
     shared: bool,
     /// Keys with heavy usage that is not yet reported.
-    much: Vec<K>,
+    heavy_users: Vec<K>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -66,40 +71,40 @@ struct Bucket {
     level: i64,
     at_ms: u64,
     /// Tokens taken but not yet reported to other edges.
-    untold: u64,
+    unreported: u64,
     /// The key is in the list of heavy users.
-    named: bool,
+    is_heavy: bool,
 }
 
 /// A bucket's state after a token was taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Left {
+pub(crate) struct Quota {
     /// Whole tokens left.
     pub(crate) tokens: u64,
     /// The capacity.
     pub(crate) burst: u64,
     /// Time to refill an empty bucket.
-    pub(crate) fills_s: u64,
+    pub(crate) refill_s: u64,
 }
 
 /// One token.
-const ONE: u64 = 60_000;
+const ONE_TOKEN: u64 = 60_000;
 
-impl<K: Hash + Eq + Clone> Buckets<K> {
-    pub(crate) fn new(per_minute: u64, burst: u64, keys_max: usize) -> Buckets<K> {
-        Buckets {
+impl<K: Hash + Eq + Clone> TokenBuckets<K> {
+    pub(crate) fn new(per_minute: u64, burst: u64, keys_max: usize) -> TokenBuckets<K> {
+        TokenBuckets {
             per_minute: per_minute.max(1),
             burst: burst.max(1),
             keys_max: keys_max.max(8),
             buckets: HashMap::new(),
             shared: false,
-            much: Vec::new(),
+            heavy_users: Vec::new(),
         }
     }
 
     /// Takes a token, or returns the milliseconds until one is available.
-    pub(crate) fn take(&mut self, key: &K, now_ms: u64) -> Result<Left, u64> {
-        let full = (self.burst * ONE).cast_signed();
+    pub(crate) fn take(&mut self, key: &K, now_ms: u64) -> Result<Quota, u64> {
+        let full = (self.burst * ONE_TOKEN).cast_signed();
         if !self.buckets.contains_key(key) {
             self.make_room(now_ms);
         }
@@ -107,47 +112,51 @@ impl<K: Hash + Eq + Clone> Buckets<K> {
         let bucket = self.buckets.entry(key.clone()).or_insert(Bucket {
             level: full,
             at_ms: now_ms,
-            untold: 0,
-            named: false,
+            unreported: 0,
+            is_heavy: false,
         });
         let gained = now_ms.saturating_sub(bucket.at_ms).saturating_mul(per_minute);
         bucket.level = bucket.level.saturating_add_unsigned(gained).min(full);
         bucket.at_ms = bucket.at_ms.max(now_ms);
-        if let Some(left) = bucket.level.checked_sub_unsigned(ONE).filter(|left| *left >= 0) {
+        if let Some(left) = bucket.level.checked_sub_unsigned(ONE_TOKEN).filter(|left| *left >= 0) {
             bucket.level = left;
-            bucket.untold += 1;
+            bucket.unreported += 1;
             // Light usage is not worth reporting, because even summed over a few edges it is harmless.
-            if self.shared && !bucket.named && bucket.level < full / 4 * 3 {
-                bucket.named = true;
-                self.much.push(key.clone());
+            if self.shared && !bucket.is_heavy && bucket.level < full / 4 * 3 {
+                bucket.is_heavy = true;
+                self.heavy_users.push(key.clone());
             }
-            Ok(Left {
-                tokens: left.cast_unsigned() / ONE,
+            Ok(Quota {
+                tokens: left.cast_unsigned() / ONE_TOKEN,
                 burst: self.burst,
-                fills_s: (self.burst * 60).div_ceil(per_minute),
+                refill_s: (self.burst * 60).div_ceil(per_minute),
             })
         } else {
-            Err(ONE.saturating_add_signed(-bucket.level).div_ceil(per_minute))
+            Err(ONE_TOKEN.saturating_add_signed(-bucket.level).div_ceil(per_minute))
         }
     }
 
     /// Takes the heavy users' unreported usage, in microseconds of refill time. Usage that has already refilled is
     /// omitted.
-    pub(crate) fn taken(&mut self) -> Vec<(K, u64)> {
-        let (buckets, per_minute, full) = (&mut self.buckets, self.per_minute, (self.burst * ONE).cast_signed());
-        let taken = self.much.drain(..).filter_map(|key| {
+    pub(crate) fn take_usage(&mut self) -> Vec<(K, u64)> {
+        let (buckets, per_minute, full) = (
+            &mut self.buckets,
+            self.per_minute,
+            (self.burst * ONE_TOKEN).cast_signed(),
+        );
+        let taken = self.heavy_users.drain(..).filter_map(|key| {
             let bucket = buckets.get_mut(&key)?;
-            bucket.named = false;
+            bucket.is_heavy = false;
             let missing = full.saturating_sub(bucket.level).max(0).cast_unsigned();
-            let taken = std::mem::take(&mut bucket.untold).saturating_mul(ONE);
+            let taken = std::mem::take(&mut bucket.unreported).saturating_mul(ONE_TOKEN);
             Some((key, taken.min(missing).saturating_mul(1_000) / per_minute))
         });
         taken.collect()
     }
 
     /// Lowers a bucket to reflect the cluster-wide debt, in microseconds of refill time.
-    pub(crate) fn owe(&mut self, key: &K, owed_us: u64) {
-        let full = (self.burst * ONE).cast_signed();
+    pub(crate) fn apply_debt(&mut self, key: &K, owed_us: u64) {
+        let full = (self.burst * ONE_TOKEN).cast_signed();
         let left = full.saturating_sub_unsigned(owed_us.saturating_mul(self.per_minute) / 1_000);
         if let Some(bucket) = self.buckets.get_mut(key) {
             bucket.level = bucket.level.min(left);
@@ -158,7 +167,7 @@ impl<K: Hash + Eq + Clone> Buckets<K> {
         if self.buckets.len() < self.keys_max {
             return;
         }
-        let (full, rate) = ((self.burst * ONE).cast_signed(), self.per_minute);
+        let (full, rate) = ((self.burst * ONE_TOKEN).cast_signed(), self.per_minute);
         self.buckets.retain(|_, b| {
             b.level
                 .saturating_add_unsigned(now_ms.saturating_sub(b.at_ms).saturating_mul(rate))
@@ -188,7 +197,7 @@ mod tests {
 
     #[test]
     fn a_burst_then_the_rate() {
-        let mut b = Buckets::new(60, 3, 100);
+        let mut b = TokenBuckets::new(60, 3, 100);
         // now_ms | expected
         let table = [
             (0, Ok(())),
@@ -204,10 +213,10 @@ mod tests {
         for (i, (now, expected)) in table.into_iter().enumerate() {
             assert_eq!(b.take(&"ann", now).map(drop), expected, "row {i}");
         }
-        let full = Left {
+        let full = Quota {
             tokens: 2,
             burst: 3,
-            fills_s: 3,
+            refill_s: 3,
         };
         assert_eq!(b.take(&"bob", 0), Ok(full), "another's bucket is another's");
     }
@@ -215,20 +224,20 @@ mod tests {
     /// Checks the tokens that a greedy client gets in one minute from several edges, which optionally sync ten times a
     /// second.
     #[track_caller]
-    fn check(edges: usize, told: bool, expected: std::ops::RangeInclusive<u64>) {
-        let edge = || Buckets {
-            shared: told,
-            ..Buckets::new(60, 20, 100)
+    fn check(edges: usize, synced: bool, expected: std::ops::RangeInclusive<u64>) {
+        let edge = || TokenBuckets {
+            shared: synced,
+            ..TokenBuckets::new(60, 20, 100)
         };
-        let mut edges: Vec<Buckets<&str>> = (0..edges).map(|_| edge()).collect();
+        let mut edges: Vec<TokenBuckets<&str>> = (0..edges).map(|_| edge()).collect();
         let (mut got, mut full_us) = (0, 0);
         for now_ms in 0..60_000_u64 {
             for buckets in &mut edges {
                 got += u64::from(buckets.take(&"ann", now_ms).is_ok());
-                if told && now_ms % 100 == 99 {
-                    for (key, us) in buckets.taken() {
+                if synced && now_ms % 100 == 99 {
+                    for (key, us) in buckets.take_usage() {
                         full_us = us + u64::max(full_us, now_ms * 1_000);
-                        buckets.owe(&key, full_us - now_ms * 1_000);
+                        buckets.apply_debt(&key, full_us - now_ms * 1_000);
                     }
                 }
             }
@@ -237,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn who_goes_to_several_edges_gets_little_more_than_at_one() {
+    fn syncing_keeps_several_edges_near_the_single_edge_limit() {
         check(1, false, 79..=80);
         check(1, true, 79..=80);
         check(4, false, 316..=320);
@@ -246,25 +255,25 @@ mod tests {
     }
 
     #[test]
-    fn what_was_taken_long_ago_is_not_told() {
-        let mut b = Buckets {
+    fn refilled_usage_is_not_reported() {
+        let mut b = TokenBuckets {
             shared: true,
-            ..Buckets::new(60, 10, 100)
+            ..TokenBuckets::new(60, 10, 100)
         };
         for now_ms in (0..3_600_000).step_by(10_000).chain([3_600_000; 4]) {
             b.take(&"ann", now_ms).unwrap();
         }
-        assert_eq!(b.taken(), [("ann", 4_000_000)]);
+        assert_eq!(b.take_usage(), [("ann", 4_000_000)]);
     }
 
     #[test]
     fn a_flood_of_keys_stays_within_the_bound_and_forgets_the_idle_first() {
-        let mut b = Buckets::new(60, 2, 64);
+        let mut b = TokenBuckets::new(60, 2, 64);
         for i in 0..10_000u32 {
             b.take(&i, u64::from(i) / 100).unwrap();
             assert!(b.len() <= 64, "{} keys", b.len());
         }
-        let mut b = Buckets::new(1, 1, 8);
+        let mut b = TokenBuckets::new(1, 1, 8);
         for i in 0..9u32 {
             b.take(&i, u64::from(i)).unwrap();
         }

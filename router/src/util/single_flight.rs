@@ -1,4 +1,4 @@
-//! Answers that are shared by all who ask the same within a moment: who looks at lists looks at their beginning.
+//! Request coalescing (single flight) with a short-lived result cache. Most list requests ask for the same first page.
 
 use parking_lot::Mutex;
 use std::{
@@ -7,53 +7,56 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Answers that are kept, beside those that somebody waits for.
-const KEPT: usize = 16;
-/// With those. Each question looks through them all, and while an archive hangs thousands are under way: the others aren't shared.
-const PLACES_MAX: usize = 256;
+/// Maximum cached results, apart from those in flight.
+const MAX_CACHED: usize = 16;
+/// Maximum entries, including those in flight. Each call scans all of them, and a hung archive can leave thousands
+/// pending. Further requests are not coalesced.
+const MAX_SLOTS: usize = 256;
 
-/// Where an answer is kept, and since when. Locked by whoever gathers it.
-type Place<V> = Arc<tokio::sync::Mutex<Option<(Instant, V)>>>;
+/// A result and its time. Locked while the result is computed.
+type Slot<V> = Arc<tokio::sync::Mutex<Option<(Instant, V)>>>;
 
-/// Answers, by what was asked.
-pub(crate) struct Shared<K, V>(Mutex<BTreeMap<K, Place<V>>>);
+pub(crate) struct SingleFlight<K, V>(Mutex<BTreeMap<K, Slot<V>>>);
 
-impl<K, V> Default for Shared<K, V> {
-    fn default() -> Shared<K, V> {
-        Shared(Mutex::default())
+impl<K, V> Default for SingleFlight<K, V> {
+    fn default() -> SingleFlight<K, V> {
+        SingleFlight(Mutex::default())
     }
 }
 
-impl<K: Ord + Clone, V: Clone> Shared<K, V> {
-    /// The answer that is known, if it isn't older than `fresh`; else it is gathered. Whoever wants one that is being
-    /// gathered waits for it, and for no other.
-    pub(crate) async fn get(&self, key: K, fresh: Duration, gathering: impl Future<Output = V>) -> V {
-        let lasts = |known: &(Instant, V)| known.0.elapsed() < fresh;
-        let place = {
-            let mut places = self.0.lock();
-            // A place is taken under this lock alone: one that nobody else holds is nobody's by now.
-            places.retain(|_, place| {
-                let kept = || place.try_lock().is_ok_and(|known| known.as_ref().is_some_and(lasts));
-                Arc::strong_count(place) > 1 || kept()
+impl<K: Ord + Clone, V: Clone> SingleFlight<K, V> {
+    /// Returns the cached result if it is younger than `fresh`, and computes it otherwise. Callers wait only for a
+    /// computation of the same key.
+    pub(crate) async fn get(&self, key: K, fresh: Duration, compute: impl Future<Output = V>) -> V {
+        let is_fresh = |cached: &(Instant, V)| cached.0.elapsed() < fresh;
+        let slot = {
+            let mut slots = self.0.lock();
+            // Slots are cloned only under this lock, so an unshared slot has no waiters.
+            slots.retain(|_, slot| {
+                let is_cached = || {
+                    slot.try_lock()
+                        .is_ok_and(|cached| cached.as_ref().is_some_and(is_fresh))
+                };
+                Arc::strong_count(slot) > 1 || is_cached()
             });
-            if places.len() < PLACES_MAX {
-                places.entry(key.clone()).or_default().clone()
+            if slots.len() < MAX_SLOTS {
+                slots.entry(key.clone()).or_default().clone()
             } else {
-                places.get(&key).cloned().unwrap_or_default()
+                slots.get(&key).cloned().unwrap_or_default()
             }
         };
-        let mut known = place.lock().await;
-        if let Some((_, answer)) = known.as_ref().filter(|known| lasts(known)) {
-            return answer.clone();
+        let mut cached = slot.lock().await;
+        if let Some((_, value)) = cached.as_ref().filter(|cached| is_fresh(cached)) {
+            return value.clone();
         }
-        let answer = gathering.await;
-        *known = Some((Instant::now(), answer.clone()));
-        let mut places = self.0.lock();
-        // Whoever waits for it has it already; another may have taken its place since.
-        if places.len() > KEPT && places.get(&key).is_some_and(|now| Arc::ptr_eq(now, &place)) {
-            places.remove(&key);
+        let value = compute.await;
+        *cached = Some((Instant::now(), value.clone()));
+        let mut slots = self.0.lock();
+        // Waiters already hold the slot. Another slot may have replaced it in the map.
+        if slots.len() > MAX_CACHED && slots.get(&key).is_some_and(|now| Arc::ptr_eq(now, &slot)) {
+            slots.remove(&key);
         }
-        answer
+        value
     }
 }
 
@@ -64,14 +67,14 @@ mod tests {
     use std::future::{pending, ready};
 
     #[test]
-    fn questions_that_hang_are_bounded_and_hold_up_no_other() {
-        let (shared, fresh) = (Shared::default(), Duration::from_secs(3_600));
-        let ask = |key, answer| shared.get(key, fresh, ready(answer)).now_or_never();
-        assert_eq!(ask(0, "first"), Some("first"));
+    fn hung_requests_are_bounded_and_block_no_other() {
+        let (shared, fresh) = (SingleFlight::default(), Duration::from_secs(3_600));
+        let get = |key, value| shared.get(key, fresh, ready(value)).now_or_never();
+        assert_eq!(get(0, "first"), Some("first"));
         let hangs = |key| Box::pin(shared.get(key, fresh, pending()));
-        let mut hanging: Vec<_> = (1..=2 * PLACES_MAX).map(hangs).collect();
+        let mut hanging: Vec<_> = (1..=2 * MAX_SLOTS).map(hangs).collect();
         assert!(hanging.iter_mut().all(|asked| asked.now_or_never().is_none()));
-        assert_eq!(shared.0.lock().len(), PLACES_MAX);
-        assert_eq!((ask(0, "again"), ask(usize::MAX, "new")), (Some("first"), Some("new")));
+        assert_eq!(shared.0.lock().len(), MAX_SLOTS);
+        assert_eq!((get(0, "again"), get(usize::MAX, "new")), (Some("first"), Some("new")));
     }
 }

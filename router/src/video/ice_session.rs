@@ -17,29 +17,29 @@ const USER_FRAGMENT: &str = "a=ice-ufrag:";
 const PASSWORD: &str = "a=ice-pwd:";
 
 /// Validates a ufrag (RFC 8839, section 5.4), which also makes it safe in a header or an SDP line.
-fn is_name(text: &str) -> bool {
+fn is_ufrag(text: &str) -> bool {
     let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'+' || b == b'/';
     (4..=256).contains(&text.len()) && text.bytes().all(plain)
 }
 
 /// The ufrag of an offer or fragment, if it has one.
-fn named(sdp: &str) -> Option<&str> {
+fn ufrag(sdp: &str) -> Option<&str> {
     let mut lines = sdp.lines().map(str::trim_end);
     lines
         .find_map(|line| line.strip_prefix(USER_FRAGMENT))
-        .filter(|name| is_name(name))
+        .filter(|name| is_ufrag(name))
 }
 
 /// The ETag of the ICE session that an offer or fragment starts.
 pub(crate) fn tag(sdp: &str) -> Option<HeaderValue> {
-    HeaderValue::try_from(format!("\"{}\"", named(sdp)?)).ok()
+    HeaderValue::try_from(format!("\"{}\"", ufrag(sdp)?)).ok()
 }
 
 /// The ufrag that `If-Match` requires, or `None` for `*`.
-pub(crate) fn asked(condition: Option<&HeaderValue>) -> Result<Option<String>, Problem> {
+pub(crate) fn required_ufrag(condition: Option<&HeaderValue>) -> Result<Option<String>, Problem> {
     let missing = || Problem {
         status: StatusCode::PRECONDITION_REQUIRED.as_u16(),
-        ..Problem::edge(EdgeCode::BadRequest).because("If-Match is required: the newest ETag, or * to restart ICE")
+        ..Problem::edge(EdgeCode::BadRequest).with_detail("If-Match is required: the newest ETag, or * to restart ICE")
     };
     let condition = condition.ok_or_else(missing)?.to_str().unwrap_or_default().trim();
     if condition == "*" {
@@ -47,27 +47,27 @@ pub(crate) fn asked(condition: Option<&HeaderValue>) -> Result<Option<String>, P
     }
     let name = condition.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
     // A malformed ETag matches no session.
-    name.filter(|name| is_name(name))
+    name.filter(|name| is_ufrag(name))
         .map(|name| Some(name.into()))
-        .ok_or_else(over)
+        .ok_or_else(stale_session)
 }
 
 /// The response to an outdated ETag.
-pub(crate) fn over() -> Problem {
+pub(crate) fn stale_session() -> Problem {
     Problem {
         status: StatusCode::PRECONDITION_FAILED.as_u16(),
-        ..Problem::reason(Reason::Stale).because("that ICE session is over: ICE was restarted")
+        ..Problem::reason(Reason::Stale).with_detail("the ETag is outdated: ICE was restarted")
     }
 }
 
 /// A no-op fragment that the SFU accepts only if this ufrag is current (see `Streams::patch`).
-pub(crate) fn question(name: &str) -> String {
+pub(crate) fn probe_fragment(name: &str) -> String {
     format!("{USER_FRAGMENT}{name}\r\n")
 }
 
 /// Strips the password from a fragment of this ICE session, so that it cannot act as a restart even if it is reordered.
 pub(crate) fn without_restart(fragment: String, name: &str) -> String {
-    if named(&fragment) != Some(name) {
+    if ufrag(&fragment) != Some(name) {
         return fragment;
     }
     let lines = fragment.lines().filter(|line| !line.starts_with(PASSWORD));
@@ -111,7 +111,7 @@ mod tests {
         ];
         for (header, expected) in table {
             let header = header.map(HeaderValue::from_static);
-            let asked = asked(header.as_ref()).map_err(|problem| problem.status);
+            let asked = required_ufrag(header.as_ref()).map_err(|problem| problem.status);
             assert_eq!(
                 asked.as_ref().map(Option::as_deref),
                 expected.as_ref().copied(),

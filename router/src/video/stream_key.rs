@@ -1,16 +1,16 @@
 //! The endpoint that issues stream keys, which a seller enters in an encoder such as OBS instead of an access token.
 
-use super::whip_whep::guard;
+use super::whip_whep::authorize;
 use crate::{
-    edge::State,
+    edge::AppState,
     http::{
-        AuctionPath, Signed,
+        AuctionPath, AuthUser,
         problem::{EdgeCode, Problem},
     },
     ports::Freshness,
 };
 use auction::phase::Door;
-use axum::extract::State as FromState;
+use axum::extract::State;
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -31,17 +31,17 @@ pub(crate) struct StreamKeyBody {
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/stream-key", params(("id" = String, Path)),
     responses((status = 200, body = StreamKeyBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem)))]
-pub(crate) async fn make(
-    FromState(state): FromState<Arc<State>>,
+pub(crate) async fn create(
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
-    Signed(user): Signed,
+    AuthUser(user): AuthUser,
 ) -> Result<axum::Json<StreamKeyBody>, Problem> {
     state.limit_command(&user)?;
-    let publish = |view: &_| guard(view, Some(&user), Door::Publish);
-    state.let_in(&auction, Freshness::AtLeast(0), publish).await?;
+    let publish = |view: &_| authorize(view, Some(&user), Door::Publish);
+    state.authorize_read(&auction, Freshness::AtLeast(0), publish).await?;
     let key = state.tokens.mint_stream_key(&user, &auction);
     let (token, expires_ms) = key.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
-    tracing::info!(%auction, seller = %user.id, expires_ms, "a stream key was made");
+    tracing::info!(%auction, seller = %user.id, expires_ms, "issued a stream key");
     let (map, me) = (state.routes.map(), state.ports.map.me());
     let here = map.nodes.get(&me).map_or("", |node| node.http.trim_end_matches('/'));
     let url = format!("{here}/whip/{auction}");

@@ -6,10 +6,10 @@
 use super::ice_session;
 use crate::{
     auth::{User, wall_ms},
-    edge::{State, reason_of},
+    edge::{AppState, parse_reason},
     http::{
         AuctionPath, Caller, Json, Peer, Publisher,
-        extract::{body, is_type},
+        extract::{body, has_content_type},
         problem::{EdgeCode, Problem},
     },
     ports::{Freshness, MediaAnswer, MediaChoice, PortError},
@@ -19,7 +19,7 @@ use auction::{
     phase::{Door, enter},
 };
 use axum::{
-    extract::{Path, Request, State as FromState},
+    extract::{Path, Request, State},
     http::{HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
@@ -27,31 +27,31 @@ use placement::NodeId;
 use std::{net::IpAddr, sync::Arc};
 
 /// Checks that the caller may watch or publish.
-pub(crate) fn guard(view: &AuctionView, user: Option<&User>, wish: Door) -> Result<(), Problem> {
+pub(crate) fn authorize(view: &AuctionView, user: Option<&User>, action: Door) -> Result<(), Problem> {
     let own = user.is_some_and(|u| u.id == view.definition.seller && u.rights.has(Rights::SELLER));
-    let door = if own { Door::Publish } else { wish };
-    enter(view.phase, door).map_err(Problem::reason)?;
-    if wish == Door::Publish && !own {
-        return Err(Problem::reason(Reason::Auth).because("only the auction's seller publishes"));
+    let access = if own { Door::Publish } else { action };
+    enter(view.phase, access).map_err(Problem::reason)?;
+    if action == Door::Publish && !own {
+        return Err(Problem::reason(Reason::Auth).with_detail("only the auction's seller publishes"));
     }
     Ok(())
 }
 
 /// Handles a WHIP or WHEP offer: rate limit, authorization, then the SFU.
 async fn offer(
-    state: &State,
+    state: &AppState,
     auction: &AuctionId,
     user: Option<&User>,
     peer: IpAddr,
-    (wish, request): (Door, Request),
+    (action, request): (Door, Request),
 ) -> Result<Response, Problem> {
     state.limit_offer(peer)?;
     let sdp = text(state, request, "application/sdp").await?;
-    let may = |view: &AuctionView| guard(view, user, wish);
-    let view = state.let_in(auction, Freshness::AtLeast(0), may).await?;
+    let check = |view: &AuctionView| authorize(view, user, action);
+    let view = state.authorize_read(auction, Freshness::AtLeast(0), check).await?;
     let tag = ice_session::tag(&sdp);
     let streams = &state.ports.streams;
-    let answered = if wish == Door::Publish {
+    let result = if action == Door::Publish {
         streams.publish(auction, sdp).await
     } else {
         let origin = view.stream.as_ref().map(|(node, _)| NodeId(*node));
@@ -59,19 +59,19 @@ async fn offer(
     };
     let who = user.map_or("anyone", |user| user.id.as_str());
     let links = state.options.ice_servers.links(who, wall_ms() / 1_000);
-    let mut response = answer(answered.map_err(refused)?, links);
+    let mut response = answer(result.map_err(to_problem)?, links);
     response.headers_mut().extend(tag.map(|tag| (header::ETAG, tag)));
     Ok(response)
 }
 
 /// Reads a non-empty, size-limited text body of the given content type.
-async fn text(state: &State, request: Request, kind: &str) -> Result<String, Problem> {
-    if !is_type(request.headers(), kind) {
-        return Err(Problem::edge(EdgeCode::Unsupported).because(format!("send {kind}")));
+async fn text(state: &AppState, request: Request, kind: &str) -> Result<String, Problem> {
+    if !has_content_type(request.headers(), kind) {
+        return Err(Problem::edge(EdgeCode::Unsupported).with_detail(format!("send {kind}")));
     }
     let bytes = body(request, state.options.sdp_max).await?;
     let read = String::from_utf8(bytes.into()).ok().filter(|t| !t.trim().is_empty());
-    read.ok_or_else(|| Problem::edge(EdgeCode::BadRequest).because("the body is no text"))
+    read.ok_or_else(|| Problem::edge(EdgeCode::BadRequest).with_detail("the body must be non-empty UTF-8 text"))
 }
 
 fn answer(answer: MediaAnswer, links: Vec<String>) -> Response {
@@ -91,19 +91,19 @@ fn answer(answer: MediaAnswer, links: Vec<String>) -> Response {
     response
 }
 
-fn refused(error: PortError) -> Problem {
+fn to_problem(error: PortError) -> Problem {
     match error {
         PortError::NotFound => Problem::reason(Reason::NotFound),
         PortError::Refused(why) => {
             // SFU errors have the form `code: detail`.
             let code = why.split_once(": ").map_or(why.as_str(), |(code, _)| code);
-            match (reason_of(code), EdgeCode::of_media(code)) {
+            match (parse_reason(code), EdgeCode::of_media(code)) {
                 (Some(reason), _) => Problem::reason(reason),
                 (None, Some(code)) => Problem {
                     retry_after_s: (code == EdgeCode::Busy).then_some(1),
-                    ..Problem::edge(code).because(why)
+                    ..Problem::edge(code).with_detail(why)
                 },
-                (None, None) => Problem::edge(EdgeCode::BadRequest).because(why),
+                (None, None) => Problem::edge(EdgeCode::BadRequest).with_detail(why),
             }
         }
         PortError::Unreachable(_) | PortError::NotLeader { .. } => Problem {
@@ -119,7 +119,7 @@ fn refused(error: PortError) -> Problem {
     responses((status = 201, body = String, content_type = "application/sdp"), (status = 401, body = Problem),
         (status = 403, body = Problem), (status = 415, body = Problem)))]
 pub(crate) async fn publish(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
     Publisher(user): Publisher,
     Peer(peer): Peer,
@@ -134,7 +134,7 @@ pub(crate) async fn publish(
     responses((status = 201, body = String, content_type = "application/sdp"), (status = 409, body = Problem),
         (status = 415, body = Problem)))]
 pub(crate) async fn watch(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     AuctionPath(auction): AuctionPath,
     Caller(user): Caller,
     Peer(peer): Peer,
@@ -160,7 +160,7 @@ fn session(text: &str) -> Result<&str, Problem> {
     responses((status = 200, body = String), (status = 204), (status = 404, body = Problem), (status = 412, body = Problem),
         (status = 428, body = Problem)))]
 pub(crate) async fn patch(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Path(id): Path<String>,
     request: Request,
 ) -> Result<Response, Problem> {
@@ -168,15 +168,15 @@ pub(crate) async fn patch(
     let condition = request.headers().get(header::IF_MATCH).cloned();
     let mut fragment = text(&state, request, KIND).await?;
     let (session, streams) = (session(&id)?, &state.ports.streams);
-    if let Some(name) = ice_session::asked(condition.as_ref())? {
-        match streams.patch(session, ice_session::question(&name)).await {
+    if let Some(name) = ice_session::required_ufrag(condition.as_ref())? {
+        match streams.patch(session, ice_session::probe_fragment(&name)).await {
             Ok(_) => fragment = ice_session::without_restart(fragment, &name),
-            Err(PortError::Refused(_)) => return Err(ice_session::over()),
-            Err(error) => return Err(refused(error)),
+            Err(PortError::Refused(_)) => return Err(ice_session::stale_session()),
+            Err(error) => return Err(to_problem(error)),
         }
     }
     let tag = ice_session::tag(&fragment);
-    let Some(answer) = streams.patch(session, fragment).await.map_err(refused)? else {
+    let Some(answer) = streams.patch(session, fragment).await.map_err(to_problem)? else {
         return Ok(StatusCode::NO_CONTENT.into_response());
     };
     let mut response = ([(header::CONTENT_TYPE, KIND)], answer).into_response();
@@ -198,30 +198,27 @@ pub(crate) struct LayerChoice {
 /// Select a simulcast layer. Send this to the media session's node, which may differ from the WebSocket's.
 #[utoipa::path(put, path = "/media/{session}/layer", params(("session" = String, Path)), request_body = LayerChoice,
     responses((status = 204), (status = 400, body = Problem), (status = 404, body = Problem)))]
-pub(crate) async fn choose(
-    FromState(state): FromState<Arc<State>>,
+pub(crate) async fn select_layer(
+    State(state): State<Arc<AppState>>,
     Path(id): Path<String>,
-    Json(wish): Json<LayerChoice>,
+    Json(action): Json<LayerChoice>,
 ) -> Result<StatusCode, Problem> {
-    let choice = match (wish.rows, wish.name) {
+    let choice = match (action.rows, action.name) {
         (None, None) => MediaChoice::Best,
         (Some(rows), None) => MediaChoice::Rows(rows),
         (None, Some(name)) => MediaChoice::Layer(name),
-        (Some(_), Some(_)) => return Err(Problem::edge(EdgeCode::BadRequest).because("rows or name, not both")),
+        (Some(_), Some(_)) => return Err(Problem::edge(EdgeCode::BadRequest).with_detail("rows or name, not both")),
     };
     let streams = &state.ports.streams;
-    streams.choose(session(&id)?, choice).await.map_err(refused)?;
+    streams.choose(session(&id)?, choice).await.map_err(to_problem)?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// End a media session.
 #[utoipa::path(delete, path = "/media/{session}", params(("session" = String, Path)),
     responses((status = 200), (status = 404, body = Problem)))]
-pub(crate) async fn end(
-    FromState(state): FromState<Arc<State>>,
-    Path(id): Path<String>,
-) -> Result<StatusCode, Problem> {
-    state.ports.streams.end(session(&id)?).await.map_err(refused)?;
+pub(crate) async fn end(State(state): State<Arc<AppState>>, Path(id): Path<String>) -> Result<StatusCode, Problem> {
+    state.ports.streams.end(session(&id)?).await.map_err(to_problem)?;
     Ok(StatusCode::OK)
 }
 
@@ -230,7 +227,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_node_says_so_and_a_page_asks_another() {
+    fn sfu_errors_map_to_problems() {
         // SFU error | status | code
         let table = [
             ("busy: this node is full: viewers", 503, "busy"),
@@ -240,7 +237,7 @@ mod tests {
             ("not an offer", 400, "bad_request"),
         ];
         for (why, status, code) in table {
-            let problem = refused(PortError::Refused(why.into()));
+            let problem = to_problem(PortError::Refused(why.into()));
             assert_eq!((problem.status, problem.code), (status, code), "{why}");
         }
     }

@@ -4,16 +4,16 @@
 //! its own id. A malformed frame counts as a strike, and too many strikes close the connection.
 
 use super::{
-    Close, Flow, Seated, Session,
-    reply_queue::{Inbox, Item, OnItsWay},
+    Close, Flow, Joined, Session,
+    reply_queue::{InFlightGuard, Reply, ReplyQueue},
 };
 use crate::{
     auth::User,
-    dto::{Amount, FEELINGS, Say, VerdictBody},
-    edge::{State, may_see},
+    dto::{Amount, REACTIONS, ServerFrame, VerdictBody},
+    edge::{AppState, authorize_view},
     http::problem::{EdgeCode, Problem},
     ports::{ChatLine, Freshness},
-    room::{Interest, encode, presence},
+    room::{RoomGuard, encode, presence},
 };
 use auction::{
     Action, Actor, AuctionId, AuctionView, Command, Id, Money, Position, Reason, Rights, Stamp, money::MONEY_MAX,
@@ -27,22 +27,22 @@ use tokio::sync::mpsc;
 type Fields = Map<String, Value>;
 
 impl Session {
-    pub(super) fn hear(&mut self, text: &str) -> Flow {
+    pub(super) fn handle_frame(&mut self, text: &str) -> Flow {
         if text.len() > self.state.options.frame_max {
-            let problem = Problem::edge(EdgeCode::TooLarge).because("a frame is at most 4 KiB");
-            self.say(&Say::Problem {
+            let problem = Problem::edge(EdgeCode::TooLarge).with_detail("a frame may have at most 4 KiB");
+            self.send(&ServerFrame::Problem {
                 problem,
                 a: None,
                 id: None,
             });
             return Flow::Close(Close::Malformed);
         }
-        if let Some((a, id, amount, sent)) = plain_bid(text) {
+        if let Some((a, id, amount, sent)) = parse_plain_bid(text) {
             return self.bid(a, id, Ok(Action::Bid { amount }), sent);
         }
         let fields = match serde_json::from_str::<Value>(text) {
             Ok(Value::Object(fields)) => fields,
-            Ok(_) => return self.strike("a frame is a JSON object"),
+            Ok(_) => return self.strike("a frame must be a JSON object"),
             Err(error) => return self.strike(&error.to_string()),
         };
         match fields.get("t").and_then(Value::as_str) {
@@ -50,19 +50,19 @@ impl Session {
             Some("hello") => self.hello(&fields),
             Some("join") => self.join(&fields),
             Some("leave") => self.leave(&fields),
-            Some("bid") => self.any_bid(&fields),
+            Some("bid") => self.slow_bid(&fields),
             Some("chat") => self.chat(&fields),
             Some("capture") => self.capture(&fields),
-            Some("seen") => self.seen(&fields),
+            Some("seen") => self.record_latency(&fields),
             Some("react") => self.react(&fields),
-            _ => self.strike("t is none of hello, join, leave, bid, chat, react, ping, capture, seen"),
+            _ => self.strike("t must be one of hello, join, leave, bid, chat, react, ping, capture, seen"),
         }
     }
 
     /// Reports a malformed frame, and closes the connection after too many.
     pub(super) fn strike(&mut self, detail: &str) -> Flow {
-        let problem = Problem::edge(EdgeCode::BadRequest).because(detail);
-        self.say(&Say::Problem {
+        let problem = Problem::edge(EdgeCode::BadRequest).with_detail(detail);
+        self.send(&ServerFrame::Problem {
             problem,
             a: None,
             id: None,
@@ -71,12 +71,12 @@ impl Session {
         if self.strikes > self.state.options.strikes_max {
             Flow::Close(Close::Malformed)
         } else {
-            Flow::On
+            Flow::Continue
         }
     }
 
     fn refuse(&self, a: Option<&AuctionId>, id: Option<&Id>, problem: Problem) {
-        self.say(&Say::Problem {
+        self.send(&ServerFrame::Problem {
             problem,
             a: a.map(Id::as_str),
             id: id.map(Id::as_str),
@@ -86,11 +86,11 @@ impl Session {
     fn ping(&mut self, fields: &Fields) -> Flow {
         match fields.get("c") {
             Some(Value::Number(c)) => {
-                self.say(&Say::Pong {
+                self.send(&ServerFrame::Pong {
                     c,
                     s: self.state.monotonic_ms(),
                 });
-                Flow::On
+                Flow::Continue
             }
             _ => self.strike("ping needs a number c"),
         }
@@ -104,11 +104,11 @@ impl Session {
             Ok(user) => {
                 self.user = Some(user);
                 self.greet();
-                Flow::On
+                Flow::Continue
             }
             Err(why) => {
                 tracing::debug!(%why, "a token was refused");
-                self.refuse(None, None, Problem::unsigned(&why.to_string()));
+                self.refuse(None, None, Problem::unauthenticated(&why.to_string()));
                 Flow::Close(Close::Token)
             }
         }
@@ -118,66 +118,70 @@ impl Session {
         let Some(a) = id(fields, "a") else {
             return self.strike("join needs an auction id a");
         };
-        let from = match (whole(fields, "epoch"), whole(fields, "offset")) {
+        let from = match (optional_u64(fields, "epoch"), optional_u64(fields, "offset")) {
             (Ok(Some(epoch)), Ok(Some(offset))) => Some(Position { epoch, offset }),
             (Ok(_), Ok(_)) => None,
-            _ => return self.strike("epoch and offset are whole numbers"),
+            _ => return self.strike("epoch and offset must be unsigned integers"),
         };
-        self.seats.retain(|s| s.auction != a);
+        self.joined.retain(|s| s.auction != a);
         let joins_max = self.state.options.joins_max;
         // Pending joins count too, even for auctions that the client has left, because each holds a task.
-        let on_its_way = OnItsWay::begin(&self.inbox.joins, joins_max).filter(|_| self.seats.len() < joins_max);
-        let Some(on_its_way) = on_its_way else {
+        let in_flight = InFlightGuard::begin(&self.replies.joins, joins_max).filter(|_| self.joined.len() < joins_max);
+        let Some(in_flight) = in_flight else {
             self.refuse(
                 Some(&a),
                 None,
-                Problem::reason(Reason::Rate).because("too many auctions on one socket"),
+                Problem::reason(Reason::Rate).with_detail("too many auctions on one socket"),
             );
-            return Flow::On;
+            return Flow::Continue;
         };
         self.joins += 1;
-        self.seats.push(Seated {
+        self.joined.push(Joined {
             auction: a.clone(),
             join: self.joins,
-            seat: None,
+            subscription: None,
             waiting: false,
         });
-        let (state, inbox, join) = (self.state.clone(), self.inbox.clone(), self.joins);
+        let (state, replies, join) = (self.state.clone(), self.replies.clone(), self.joins);
         let user = self.user.as_ref().map(|u| (u.id.clone(), u.rights));
-        let user = (user, self.who());
+        let user = (user, self.viewer_hash());
         tokio::spawn(async move {
-            match enter(&state, &a, user, from, &inbox).await {
-                Ok((seat, frames)) => inbox.put(Item::Seated { join, seat, frames }),
+            match enter(&state, &a, user, from, &replies).await {
+                Ok((subscription, frames)) => replies.push_reply(Reply::Joined {
+                    join,
+                    subscription,
+                    frames,
+                }),
                 Err(problem) => {
-                    inbox.push(encode(&Say::Problem {
+                    replies.push(encode(&ServerFrame::Problem {
                         problem,
                         a: Some(a.as_str()),
                         id: None,
                     }));
-                    inbox.put(Item::Refused { join });
+                    replies.push_reply(Reply::Refused { join });
                 }
             }
-            drop(on_its_way);
+            drop(in_flight);
         });
-        Flow::On
+        Flow::Continue
     }
 
     fn leave(&mut self, fields: &Fields) -> Flow {
         let Some(a) = id(fields, "a") else {
             return self.strike("leave needs an auction id a");
         };
-        self.seats.retain(|s| s.auction != a);
-        Flow::On
+        self.joined.retain(|s| s.auction != a);
+        Flow::Continue
     }
 
     /// The viewer's hash: of the user id, or of the address for an anonymous viewer.
-    fn who(&self) -> u64 {
+    fn viewer_hash(&self) -> u64 {
         let name = self.user.as_ref().map(|user| user.id.as_str().to_owned());
-        presence::number_of(&name.unwrap_or_else(|| self.peer.to_string()))
+        presence::viewer_hash(&name.unwrap_or_else(|| self.peer.to_string()))
     }
 
     /// The slow path for maximum bids and invalid ones, which still get a response under their own id.
-    fn any_bid(&mut self, fields: &Fields) -> Flow {
+    fn slow_bid(&mut self, fields: &Fields) -> Flow {
         let (Some(a), Some(id)) = (id(fields, "a"), id(fields, "id")) else {
             return self.strike("bid needs an auction id a, an id and an amount");
         };
@@ -185,29 +189,29 @@ impl Session {
             .get("amount")
             .map(|v| serde_json::from_value::<Amount>(v.clone()))
         {
-            Some(Ok(Amount::Is(amount))) => Ok(amount),
+            Some(Ok(Amount::Valid(amount))) => Ok(amount),
             Some(Ok(Amount::TooBig)) => Err(Problem::reason(Reason::TooBig)),
-            Some(Err(error)) => Err(Problem::reason(Reason::Invalid).because(error.to_string())),
-            None => Err(Problem::reason(Reason::Invalid).because("amount is missing")),
+            Some(Err(error)) => Err(Problem::reason(Reason::Invalid).with_detail(error.to_string())),
+            None => Err(Problem::reason(Reason::Invalid).with_detail("amount is missing")),
         };
-        let sent = whole(fields, "sent");
-        let odd = || Problem::reason(Reason::Invalid).because("sent is a whole number");
-        let amount = amount.and_then(|amount| sent.map(|_| amount).map_err(|()| odd()));
+        let sent = optional_u64(fields, "sent");
+        let invalid = || Problem::reason(Reason::Invalid).with_detail("sent must be an unsigned integer");
+        let amount = amount.and_then(|amount| sent.map(|_| amount).map_err(|()| invalid()));
         let action = match fields.get("max") {
             None | Some(Value::Bool(false)) => amount.map(|amount| Action::Bid { amount }),
             Some(Value::Bool(true)) => amount.map(crate::edge::max_bid),
-            Some(_) => Err(Problem::reason(Reason::Invalid).because("max is true or false")),
+            Some(_) => Err(Problem::reason(Reason::Invalid).with_detail("max must be true or false")),
         };
         self.bid(a, id, action, sent.unwrap_or_default().map(Stamp))
     }
 
     fn bid(&mut self, a: AuctionId, id: Id, action: Result<Action, Problem>, first_sent: Option<Stamp>) -> Flow {
         let admitted = action.and_then(|action| Ok((action, self.admit_bid()?)));
-        let (action, (actor, on_its_way)) = match admitted {
+        let (action, (actor, in_flight)) = match admitted {
             Ok(admitted) => admitted,
             Err(problem) => {
-                self.inbox.push_own(verdict(&a, &id, Err(problem)));
-                return Flow::On;
+                self.replies.push_without_wake(verdict(&a, &id, Err(problem)));
+                return Flow::Continue;
             }
         };
         let command = Command {
@@ -217,53 +221,55 @@ impl Session {
             first_sent,
             action,
         };
-        if let Some(settled) = self.state.settled(&command) {
-            let settled = verdict(&command.auction, &id, Ok(VerdictBody::from(&settled)));
-            self.inbox.push_own(settled);
-            return Flow::On;
+        if let Some(local) = self.state.local_verdict(&command) {
+            let local = verdict(&command.auction, &id, Ok(VerdictBody::from(&local)));
+            self.replies.push_without_wake(local);
+            return Flow::Continue;
         }
-        let (state, inbox) = (&self.state, &self.inbox);
-        let bidder = self.bidder.get_or_insert_with(|| bidder(state.clone(), inbox.clone()));
-        if let Err(full) = bidder.try_send((id, command, on_its_way)) {
+        let (state, replies) = (&self.state, &self.replies);
+        let bid_sender = self
+            .bid_sender
+            .get_or_insert_with(|| spawn_bid_task(state.clone(), replies.clone()));
+        if let Err(full) = bid_sender.try_send((id, command, in_flight)) {
             let (id, command, _) = full.into_inner();
-            self.inbox
-                .push_own(verdict(&command.auction, &id, Err(Problem::rate(1_000))));
+            self.replies
+                .push_without_wake(verdict(&command.auction, &id, Err(Problem::rate(1_000))));
         }
-        Flow::On
+        Flow::Continue
     }
 
     /// The authenticated user. Checks expiry, because a frame can arrive before the timer closes the connection.
-    fn signed(&self) -> Result<&User, Problem> {
+    fn authenticated_user(&self) -> Result<&User, Problem> {
         let user = self
             .user
             .as_ref()
-            .ok_or_else(|| Problem::unsigned("say hello with a token first"))?;
-        if self.state.tokens.is_over(user) {
-            return Err(Problem::unsigned("the token has expired"));
+            .ok_or_else(|| Problem::unauthenticated("send hello with a token first"))?;
+        if self.state.tokens.is_expired_or_revoked(user) {
+            return Err(Problem::unauthenticated("the token has expired"));
         }
         Ok(user)
     }
 
-    fn admit_bid(&self) -> Result<(Actor, OnItsWay), Problem> {
-        let user = self.signed()?;
+    fn admit_bid(&self) -> Result<(Actor, InFlightGuard), Problem> {
+        let user = self.authenticated_user()?;
         self.state.limit_bid(user)?;
         let max = self.state.options.socket_bids_max;
-        let on_its_way = OnItsWay::begin(&self.inbox.bids, max).ok_or_else(|| Problem::rate(1_000))?;
-        Ok((user.actor(), on_its_way))
+        let in_flight = InFlightGuard::begin(&self.replies.bids, max).ok_or_else(|| Problem::rate(1_000))?;
+        Ok((user.actor(), in_flight))
     }
 
     /// Counts a reaction if the connection has joined the auction. Needs no authentication.
     fn react(&mut self, fields: &Fields) -> Flow {
         let kind = fields.get("kind").and_then(Value::as_str);
-        let kind = FEELINGS.iter().position(|known| Some(*known) == kind);
+        let kind = REACTIONS.iter().position(|known| Some(*known) == kind);
         let (Some(a), Some(kind)) = (id(fields, "a"), kind) else {
             return self.strike("react needs an auction id a, and a kind: heart, clap, fire or wow");
         };
-        let seated = self.seats.iter().find(|seated| seated.auction == a);
-        if let Some(seat) = seated.and_then(|seated| seated.seat.as_ref()) {
-            seat.room().felt(kind);
+        let entry = self.joined.iter().find(|entry| entry.auction == a);
+        if let Some(subscription) = entry.and_then(|entry| entry.subscription.as_ref()) {
+            subscription.room().add_reaction(kind);
         }
-        Flow::On
+        Flow::Continue
     }
 
     fn chat(&mut self, fields: &Fields) -> Flow {
@@ -274,20 +280,20 @@ impl Session {
         ) else {
             return self.strike("chat needs an auction id a, an id and a text");
         };
-        let user = match self.signed() {
+        let user = match self.authenticated_user() {
             Ok(user) => user,
             Err(problem) => {
                 self.refuse(Some(&a), Some(&id), problem);
-                return Flow::On;
+                return Flow::Continue;
             }
         };
         if text.chars().count() > crate::chat::TEXT_MAX {
             self.refuse(
                 Some(&a),
                 Some(&id),
-                Problem::reason(Reason::Invalid).because("at most 300 characters"),
+                Problem::reason(Reason::Invalid).with_detail("at most 300 characters"),
             );
-            return Flow::On;
+            return Flow::Continue;
         }
         let line = ChatLine {
             chat_epoch: 0,
@@ -300,32 +306,32 @@ impl Session {
             loud: false,
             at_ms: 0,
         };
-        let (state, inbox) = (&self.state, &self.inbox);
-        let speaker = self
-            .speaker
-            .get_or_insert_with(|| speaker(state.clone(), inbox.clone()));
-        if speaker.try_send((a.clone(), line)).is_err() {
+        let (state, replies) = (&self.state, &self.replies);
+        let chat_sender = self
+            .chat_sender
+            .get_or_insert_with(|| spawn_chat_task(state.clone(), replies.clone()));
+        if chat_sender.try_send((a.clone(), line)).is_err() {
             self.refuse(Some(&a), Some(&id), Problem::rate(1_000));
         }
-        Flow::On
+        Flow::Continue
     }
 }
 
 /// Spawns the task that runs all of a session's bids concurrently, which is cheaper than a task per bid. It is separate
 /// from the session, so that a client that stops reading cannot hold admission permits. It ends after the session's
 /// last verdict.
-fn bidder(state: Arc<State>, inbox: Arc<Inbox>) -> mpsc::Sender<(Id, Command, OnItsWay)> {
-    let (bids, mut coming) = mpsc::channel::<(Id, Command, OnItsWay)>(state.options.socket_bids_max.max(1));
+fn spawn_bid_task(state: Arc<AppState>, replies: Arc<ReplyQueue>) -> mpsc::Sender<(Id, Command, InFlightGuard)> {
+    let (bids, mut receiver) = mpsc::channel::<(Id, Command, InFlightGuard)>(state.options.socket_bids_max.max(1));
     tokio::spawn(async move {
-        let mut under_way = FuturesUnordered::new();
+        let mut pending = FuturesUnordered::new();
         let mut open = true;
-        while open || !under_way.is_empty() {
+        while open || !pending.is_empty() {
             tokio::select! {
-                bid = coming.recv(), if open => match bid {
-                    Some((id, command, on_its_way)) => under_way.push(judged(&state, id, command, on_its_way)),
+                bid = receiver.recv(), if open => match bid {
+                    Some((id, command, in_flight)) => pending.push(submit_bid(&state, id, command, in_flight)),
                     None => open = false,
                 },
-                Some(frame) = under_way.next() => inbox.push(frame),
+                Some(frame) = pending.next() => replies.push(frame),
             }
         }
     });
@@ -333,22 +339,22 @@ fn bidder(state: Arc<State>, inbox: Arc<Inbox>) -> mpsc::Sender<(Id, Command, On
 }
 
 /// Submits one bid and returns its verdict frame.
-async fn judged(state: &Arc<State>, id: Id, command: Command, on_its_way: OnItsWay) -> Utf8Bytes {
+async fn submit_bid(state: &Arc<AppState>, id: Id, command: Command, in_flight: InFlightGuard) -> Utf8Bytes {
     let a = command.auction.clone();
     let outcome = state.bid(command, None).await;
     let frame = verdict(&a, &id, outcome.map(|v| VerdictBody::from(&v)));
-    drop(on_its_way);
+    drop(in_flight);
     frame
 }
 
 /// Spawns the task that posts a session's chat messages one at a time, to keep their order. It ends with the session.
-fn speaker(state: Arc<State>, inbox: Arc<Inbox>) -> mpsc::Sender<(AuctionId, ChatLine)> {
+fn spawn_chat_task(state: Arc<AppState>, replies: Arc<ReplyQueue>) -> mpsc::Sender<(AuctionId, ChatLine)> {
     let (lines, mut waiting) = mpsc::channel::<(AuctionId, ChatLine)>(state.options.socket_chats_max.max(1));
     tokio::spawn(async move {
         while let Some((a, line)) = waiting.recv().await {
             let id = line.id.clone();
             if let Err(problem) = state.chat(&a, line).await {
-                inbox.push(encode(&Say::Problem {
+                replies.push(encode(&ServerFrame::Problem {
                     problem,
                     a: Some(a.as_str()),
                     id: Some(id.as_str()),
@@ -361,21 +367,23 @@ fn speaker(state: Arc<State>, inbox: Arc<Inbox>) -> mpsc::Sender<(AuctionId, Cha
 
 /// Authorizes the viewer, subscribes to the room and returns the initial frames.
 async fn enter(
-    state: &Arc<State>,
+    state: &Arc<AppState>,
     a: &AuctionId,
     (user, who): (Option<(Id, Rights)>, u64),
     from: Option<Position>,
-    inbox: &Inbox,
-) -> Result<(Box<super::Seat>, Vec<Utf8Bytes>), Problem> {
-    let interest: Interest = state.rooms.enter(state, a).await?;
-    let may = |view: &AuctionView| may_see(view, user.as_ref().map(|(id, rights)| (id, *rights)));
-    if interest.room().private().is_some_and(|view| may(&view).is_err()) {
+    replies: &ReplyQueue,
+) -> Result<(Box<super::Subscription>, Vec<Utf8Bytes>), Problem> {
+    let guard: RoomGuard = state.rooms.enter(state, a).await?;
+    let check = |view: &AuctionView| authorize_view(view, user.as_ref().map(|(id, rights)| (id, *rights)));
+    if guard.room().private_view().is_some_and(|view| check(&view).is_err()) {
         // The room's view may be stale, so confirm at the leader.
-        interest.room().viewed(state.let_in(a, Freshness::Linear, may).await?);
+        guard
+            .room()
+            .cache_view(state.authorize_read(a, Freshness::Linear, check).await?);
     }
-    let start = interest.room().start(from).await?;
+    let start = guard.room().start(from).await?;
     Ok((
-        Box::new(interest.seat(inbox.wake.clone(), start.cursor, who)),
+        Box::new(guard.subscribe(replies.wake.clone(), start.cursor, who)),
         start.frames,
     ))
 }
@@ -385,7 +393,7 @@ fn verdict(a: &AuctionId, id: &Id, outcome: Result<VerdictBody, Problem>) -> Utf
         Ok(verdict) => (Some(verdict), None),
         Err(problem) => (None, Some(problem)),
     };
-    encode(&Say::Verdict {
+    encode(&ServerFrame::Verdict {
         a: a.as_str(),
         id: id.as_str(),
         verdict,
@@ -394,7 +402,7 @@ fn verdict(a: &AuctionId, id: &Id, outcome: Result<VerdictBody, Problem>) -> Utf
 }
 
 /// The zero-copy fast path for ordinary bids, which dominate under load. `None` selects the slow path.
-fn plain_bid(text: &str) -> Option<(AuctionId, Id, Money, Option<Stamp>)> {
+fn parse_plain_bid(text: &str) -> Option<(AuctionId, Id, Money, Option<Stamp>)> {
     #[derive(serde::Deserialize)]
     struct Frame<'a> {
         t: &'a str,
@@ -406,9 +414,9 @@ fn plain_bid(text: &str) -> Option<(AuctionId, Id, Money, Option<Stamp>)> {
         max: Option<serde::de::IgnoredAny>,
     }
     let frame: Frame<'_> = serde_json::from_str(text).ok()?;
-    let sound = frame.t == "bid" && frame.amount <= MONEY_MAX && frame.max.is_none();
+    let valid = frame.t == "bid" && frame.amount <= MONEY_MAX && frame.max.is_none();
     let (a, id) = (Id::parse(frame.a)?, Id::parse(frame.id)?);
-    sound.then_some((a, id, frame.amount, frame.sent.map(Stamp)))
+    valid.then_some((a, id, frame.amount, frame.sent.map(Stamp)))
 }
 
 fn id(fields: &Fields, key: &str) -> Option<Id> {
@@ -416,7 +424,7 @@ fn id(fields: &Fields, key: &str) -> Option<Id> {
 }
 
 /// An optional unsigned integer field. `Err` if it has another type.
-fn whole(fields: &Fields, key: &str) -> Result<Option<u64>, ()> {
+fn optional_u64(fields: &Fields, key: &str) -> Result<Option<u64>, ()> {
     match fields.get(key) {
         None | Some(Value::Null) => Ok(None),
         Some(value) => value.as_u64().map(Some).ok_or(()),

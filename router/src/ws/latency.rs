@@ -10,14 +10,14 @@
 
 use super::{Flow, Session};
 use crate::{
-    dto::{CaptureBody, Say},
+    dto::{CaptureBody, ServerFrame},
     metrics,
 };
 use serde_json::{Map, Value};
 use std::time::Duration;
 
 /// Optional client frames, advertised in `hello` so that a page never sends them to an older edge.
-pub(super) const HEARS: &[&str] = &["capture", "seen", "react"];
+pub(super) const CAPABILITIES: &[&str] = &["capture", "seen", "react"];
 /// The measured stages, their sum (`whole`), and the age of the frame on screen at the close (`hammer`).
 const LEGS: [&str; 8] = [
     "uplink", "hops", "receive", "buffer", "decode", "display", "whole", "hammer",
@@ -26,7 +26,7 @@ const LEGS: [&str; 8] = [
 const LEG_MIN: f64 = -1_000.0;
 const LEG_MAX: f64 = 60_000.0;
 /// Burst of samples per connection. After it, one per second is accepted.
-const SAMPLES: u64 = 10;
+const SAMPLE_BURST: u64 = 10;
 
 impl Session {
     pub(super) fn capture(&mut self, fields: &Map<String, Value>) -> Flow {
@@ -40,29 +40,29 @@ impl Session {
             s: self.state.monotonic_ms(),
             legs_ms: captured.legs_us.iter().map(|us| f64::from(*us) / 1_000.0).collect(),
         });
-        self.say(&Say::Capture { media, line });
-        Flow::On
+        self.send(&ServerFrame::Capture { media, line });
+        Flow::Continue
     }
 
-    pub(super) fn seen(&mut self, fields: &Map<String, Value>) -> Flow {
+    pub(super) fn record_latency(&mut self, fields: &Map<String, Value>) -> Flow {
         let Some(Value::Object(legs)) = fields.get("legs") else {
             return self.strike("seen needs legs");
         };
-        if self.samples >= SAMPLES + self.begun.elapsed().as_secs() {
-            return Flow::On;
+        if self.samples >= SAMPLE_BURST + self.begun.elapsed().as_secs() {
+            return Flow::Continue;
         }
         self.samples += 1;
         for leg in LEGS {
-            if let Some(took) = legs.get(leg).and_then(sound) {
-                metrics::seen(leg, took);
+            if let Some(duration) = legs.get(leg).and_then(parse_sample) {
+                metrics::video_latency(leg, duration);
             }
         }
-        Flow::On
+        Flow::Continue
     }
 }
 
 /// Parses a plausible sample, clamping negative values to zero.
-fn sound(ms: &Value) -> Option<Duration> {
+fn parse_sample(ms: &Value) -> Option<Duration> {
     let ms = ms.as_f64().filter(|ms| (LEG_MIN..=LEG_MAX).contains(ms))?;
     Duration::try_from_secs_f64(ms.max(0.0) / 1_000.0).ok()
 }
@@ -73,8 +73,8 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_leg_is_a_number_within_bounds() {
-        for (said, expect) in [
+    fn a_sample_must_be_a_number_within_bounds() {
+        for (value, expect) in [
             (json!(12.5), Some(12_500)),
             (json!(-3), Some(0)),
             (json!(60_000), Some(60_000_000)),
@@ -83,7 +83,7 @@ mod tests {
             (json!("12"), None),
             (json!(null), None),
         ] {
-            assert_eq!(sound(&said), expect.map(Duration::from_micros), "{said}");
+            assert_eq!(parse_sample(&value), expect.map(Duration::from_micros), "{value}");
         }
     }
 }

@@ -20,13 +20,13 @@ mod reply_queue;
 
 use crate::{
     auth::{User, wall_ms},
-    dto::{Say, UserBody},
-    edge::State,
+    dto::{ServerFrame, UserBody},
+    edge::AppState,
     http::problem::{EdgeCode, Problem},
     metrics,
     ports::ChatLine,
-    room::{Seat, Start, encode},
-    util::rate_limit::Buckets,
+    room::{StartPoint, Subscription, encode},
+    util::rate_limit::TokenBuckets,
 };
 use auction::{AuctionId, Command, Id};
 use axum::{
@@ -34,7 +34,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use futures_util::{FutureExt as _, SinkExt as _};
-use reply_queue::{Inbox, Item, OnItsWay};
+use reply_queue::{InFlightGuard, Reply, ReplyQueue};
 use std::{
     net::IpAddr,
     sync::{Arc, atomic::Ordering},
@@ -59,7 +59,7 @@ pub(crate) enum Close {
 }
 
 impl Close {
-    fn words(self) -> &'static str {
+    fn reason(self) -> &'static str {
         match self {
             Close::Malformed => "malformed or too large",
             Close::Token => "token refused",
@@ -72,17 +72,17 @@ impl Close {
 
 /// Maximum messages read before a write. Batching answers one read with one write, and the cap bounds how long other
 /// sockets wait.
-const TURN: usize = 8;
+const READ_BATCH: usize = 8;
 /// Maximum throttling delay per batch.
-const PAUSE_MAX: Duration = Duration::from_millis(40);
+const MAX_THROTTLE: Duration = Duration::from_millis(40);
 /// Retry delay for an address with too many connections.
-const AGAIN_MS: u64 = 2_000;
+const RETRY_AFTER_MS: u64 = 2_000;
 /// Small frames are coalesced into writes of about this size. Once allocated, the buffer stays with the socket.
-const WRITE_TOGETHER: usize = 2048;
+const WRITE_BUFFER_BYTES: usize = 2048;
 
 /// What a session does next.
 enum Flow {
-    On,
+    Continue,
     /// Send a close frame with this code.
     Close(Close),
     /// The client has disconnected.
@@ -90,7 +90,7 @@ enum Flow {
 }
 
 /// Upgrades to a WebSocket if the connection limits allow it.
-pub(crate) fn upgrade(state: Arc<State>, peer: IpAddr, upgrade: WebSocketUpgrade) -> Response {
+pub(crate) fn upgrade(state: Arc<AppState>, peer: IpAddr, upgrade: WebSocketUpgrade) -> Response {
     if *state.draining.borrow() || state.sockets.load(Ordering::Relaxed) >= state.options.sockets_max {
         return Problem {
             retry_after_s: Some(2),
@@ -98,59 +98,59 @@ pub(crate) fn upgrade(state: Arc<State>, peer: IpAddr, upgrade: WebSocketUpgrade
         }
         .into_response();
     }
-    let Some(counted) = Counted::new(state.clone(), peer) else {
+    let Some(guard) = ConnectionGuard::new(state.clone(), peer) else {
         metrics::limited("socket");
-        return Problem::rate(AGAIN_MS).into_response();
+        return Problem::rate(RETRY_AFTER_MS).into_response();
     };
     // The default buffers cost 134 KiB per idle viewer, and these less than 5 KiB. A frame somewhat above `frame_max`
     // gets an error frame. Above this limit the library drops the connection.
     let limit = state.options.frame_max * 4;
     upgrade
         .read_buffer_size(1024)
-        .write_buffer_size(WRITE_TOGETHER)
+        .write_buffer_size(WRITE_BUFFER_BYTES)
         .max_message_size(limit)
         .max_frame_size(limit)
         .on_upgrade(move |socket| {
             let serving = Box::pin(serve(state, peer, socket));
             async move {
                 serving.await;
-                drop(counted);
+                drop(guard);
             }
         })
 }
 
 /// Counts a connection against the limits, from before the upgrade until it closes.
-struct Counted {
-    state: Arc<State>,
+struct ConnectionGuard {
+    state: Arc<AppState>,
     /// `None` if the address is exempt.
-    household: Option<IpAddr>,
+    rate_limit_key: Option<IpAddr>,
 }
 
-impl Counted {
+impl ConnectionGuard {
     /// `None` if the address is at its limit.
-    fn new(state: Arc<State>, peer: IpAddr) -> Option<Counted> {
-        let household = state.household(peer);
-        if let Some(household) = household {
+    fn new(state: Arc<AppState>, peer: IpAddr) -> Option<ConnectionGuard> {
+        let rate_limit_key = state.rate_limit_key(peer);
+        if let Some(rate_limit_key) = rate_limit_key {
             let mut all = state.address_sockets.lock();
-            let many = all.get(&household).copied().unwrap_or_default();
-            if many >= state.options.address_sockets_max {
+            let count = all.get(&rate_limit_key).copied().unwrap_or_default();
+            if count >= state.options.address_sockets_max {
                 return None;
             }
-            all.insert(household, many + 1);
+            all.insert(rate_limit_key, count + 1);
         }
         metrics::sockets(state.sockets.fetch_add(1, Ordering::Relaxed) + 1);
-        Some(Counted { state, household })
+        Some(ConnectionGuard { state, rate_limit_key })
     }
 }
 
-impl Drop for Counted {
+impl Drop for ConnectionGuard {
     fn drop(&mut self) {
-        if let Some(household) = &self.household {
+        if let Some(rate_limit_key) = &self.rate_limit_key {
             let mut all = self.state.address_sockets.lock();
-            if let Some(many) = all.get_mut(household) {
-                *many -= 1;
-                if *many == 0 {
-                    all.remove(household);
+            if let Some(count) = all.get_mut(rate_limit_key) {
+                *count -= 1;
+                if *count == 0 {
+                    all.remove(rate_limit_key);
                 }
             }
         }
@@ -158,24 +158,24 @@ impl Drop for Counted {
     }
 }
 
-async fn serve(state: Arc<State>, peer: IpAddr, mut socket: WebSocket) {
+async fn serve(state: Arc<AppState>, peer: IpAddr, mut socket: WebSocket) {
     let mut session = Session::new(state, peer);
     session.greet();
     if let Some(close) = session.run(&mut socket).await {
         metrics::closed(close as u16);
         let frame = CloseFrame {
             code: close as u16,
-            reason: close.words().into(),
+            reason: close.reason().into(),
         };
         let _ = time::timeout(Duration::from_secs(1), socket.send(Message::Close(Some(frame)))).await;
     }
 }
 
 /// The throttling delay for a batch of `messages`, given the measured scheduler lag. A `threshold` of zero disables it.
-fn pause(line: Duration, free: Duration, said: usize) -> Option<Duration> {
-    let beyond = line.checked_sub(free).filter(|_| !free.is_zero())?;
-    let said = u32::try_from(said).unwrap_or(u32::MAX);
-    Some(beyond.saturating_mul(said).min(PAUSE_MAX))
+fn throttle_delay(lag: Duration, threshold: Duration, messages: usize) -> Option<Duration> {
+    let beyond = lag.checked_sub(threshold).filter(|_| !threshold.is_zero())?;
+    let messages = u32::try_from(messages).unwrap_or(u32::MAX);
+    Some(beyond.saturating_mul(messages).min(MAX_THROTTLE))
 }
 
 /// Writes the frames with a single flush.
@@ -187,114 +187,114 @@ async fn write(socket: &mut WebSocket, out: Vec<Message>) -> Result<(), axum::Er
 }
 
 /// A joined auction. `join` tells repeated joins of the same auction apart.
-struct Seated {
+struct Joined {
     auction: AuctionId,
     join: u64,
     /// `None` while the join is pending.
-    seat: Option<Seat>,
+    subscription: Option<Subscription>,
     /// A snapshot is pending, and no events are sent until it arrives.
     waiting: bool,
 }
 
 struct Session {
-    state: Arc<State>,
+    state: Arc<AppState>,
     peer: IpAddr,
     user: Option<User>,
-    inbox: Arc<Inbox>,
-    seats: Vec<Seated>,
+    replies: Arc<ReplyQueue>,
+    joined: Vec<Joined>,
     joins: u64,
     /// Queue of the chat task, which is spawned on first use.
-    speaker: Option<mpsc::Sender<(AuctionId, ChatLine)>>,
+    chat_sender: Option<mpsc::Sender<(AuctionId, ChatLine)>>,
     /// Queue of the bid task, which is spawned on first use.
-    bidder: Option<mpsc::Sender<(Id, Command, OnItsWay)>>,
+    bid_sender: Option<mpsc::Sender<(Id, Command, InFlightGuard)>>,
     strikes: u32,
     /// Rate limit on all client frames.
-    pace: Buckets<()>,
+    rate_limiter: TokenBuckets<()>,
     begun: Instant,
-    heard: Instant,
+    last_received: Instant,
     pinged: bool,
     leave_at: Option<Instant>,
     /// Messages read since the last write.
-    turn: usize,
+    batch_len: usize,
     /// Latency samples accepted so far.
     samples: u64,
 }
 
 impl Session {
-    fn new(state: Arc<State>, peer: IpAddr) -> Session {
-        let inbox = Arc::new(Inbox::new(state.options.verdict_bytes_max));
+    fn new(state: Arc<AppState>, peer: IpAddr) -> Session {
+        let replies = Arc::new(ReplyQueue::new(state.options.verdict_bytes_max));
         let per_s = u64::from(state.options.frames_per_s);
-        let pace = Buckets::new(per_s * 60, per_s * 4, 1);
+        let rate_limiter = TokenBuckets::new(per_s * 60, per_s * 4, 1);
         Session {
             state,
             peer,
             user: None,
-            inbox,
-            seats: Vec::new(),
+            replies,
+            joined: Vec::new(),
             joins: 0,
-            speaker: None,
-            bidder: None,
+            chat_sender: None,
+            bid_sender: None,
             strikes: 0,
-            pace,
+            rate_limiter,
             begun: Instant::now(),
-            heard: Instant::now(),
+            last_received: Instant::now(),
             pinged: false,
             leave_at: None,
-            turn: 0,
+            batch_len: 0,
             samples: 0,
         }
     }
 
     fn greet(&self) {
-        self.say(&Say::Hello {
+        self.send(&ServerFrame::Hello {
             node: self.state.ports.map.me().0,
             region: &self.state.options.region,
             user: self.user.as_ref().map(UserBody::from),
             s: self.state.monotonic_ms(),
             edges: self.state.edges(),
-            hears: latency::HEARS,
+            hears: latency::CAPABILITIES,
         });
     }
 
-    fn say(&self, say: &Say<'_>) {
-        self.inbox.push(encode(say));
+    fn send(&self, frame: &ServerFrame<'_>) {
+        self.replies.push(encode(frame));
     }
 
     async fn run(&mut self, socket: &mut WebSocket) -> Option<Close> {
-        let mut told = self.state.draining.subscribe();
+        let mut drain_signal = self.state.draining.subscribe();
         // Created outside the loop, because a session wakes twice per bid.
-        let mut draining = std::pin::pin!(told.wait_for(|d| *d));
-        let mut look = std::pin::pin!(time::sleep_until(self.next_look().into()));
+        let mut draining = std::pin::pin!(drain_signal.wait_for(|d| *d));
+        let mut timer = std::pin::pin!(time::sleep_until(self.next_deadline().into()));
         loop {
             let flow = tokio::select! {
                 message = socket.recv() => self.messages(message, socket),
-                () = self.inbox.wake.notified() => Flow::On,
-                () = &mut look => {
-                    let flow = self.look();
+                () = self.replies.wake.notified() => Flow::Continue,
+                () = &mut timer => {
+                    let flow = self.on_timer();
                     // Activity in the meantime moves the deadline.
-                    look.as_mut().reset(self.next_look().into());
+                    timer.as_mut().reset(self.next_deadline().into());
                     flow
                 }
                 _ = &mut draining, if self.leave_at.is_none() => {
                     // Jitter, so that a drain causes no thundering herd on the other edges.
                     let spread = rand::random_range(0..=self.state.options.drain_ms);
                     self.leave_at = Some(Instant::now() + Duration::from_millis(spread));
-                    Flow::On
+                    Flow::Continue
                 }
             };
-            let next = self.next_look();
-            if next < look.deadline().into_std() {
-                look.as_mut().reset(next.into());
+            let next = self.next_deadline();
+            if next < timer.deadline().into_std() {
+                timer.as_mut().reset(next.into());
             }
-            let pumped = self.pump(socket).await;
-            let turn = std::mem::take(&mut self.turn);
-            if turn > 1 {
-                self.give_way(turn).await;
+            let flushed = self.flush_batch(socket).await;
+            let batch = std::mem::take(&mut self.batch_len);
+            if batch > 1 {
+                self.throttle(batch).await;
             }
-            match (flow, pumped) {
-                (Flow::Close(close), Flow::On) | (_, Flow::Close(close)) => return Some(close),
+            match (flow, flushed) {
+                (Flow::Close(close), Flow::Continue) | (_, Flow::Close(close)) => return Some(close),
                 (Flow::Gone, _) | (_, Flow::Gone) => return None,
-                (Flow::On, Flow::On) => {}
+                (Flow::Continue, Flow::Continue) => {}
             }
         }
     }
@@ -302,12 +302,12 @@ impl Session {
     /// Applies backpressure to a pipelining client, so that shard tasks and other clients run first. It measures the
     /// scheduler lag with a yield and sleeps for the excess over `line_ms`, once per message. TCP flow control then
     /// slows the client down.
-    async fn give_way(&self, said: usize) {
+    async fn throttle(&self, messages: usize) {
         let began = Instant::now();
         tokio::task::yield_now().await;
-        let free = Duration::from_millis(self.state.options.line_ms);
-        if let Some(pause) = pause(began.elapsed(), free, said) {
-            metrics::gave_way();
+        let threshold = Duration::from_millis(self.state.options.line_ms);
+        if let Some(pause) = throttle_delay(began.elapsed(), threshold, messages) {
+            metrics::socket_throttled();
             time::sleep(pause).await;
         }
     }
@@ -315,16 +315,16 @@ impl Session {
     /// Handles a message and those already buffered behind it, so that their immediate replies share one write.
     fn messages(&mut self, first: Option<Result<Message, axum::Error>>, socket: &mut WebSocket) -> Flow {
         let mut flow = self.message(first);
-        self.turn = 1;
-        for _ in 1..TURN {
-            if !matches!(flow, Flow::On) {
+        self.batch_len = 1;
+        for _ in 1..READ_BATCH {
+            if !matches!(flow, Flow::Continue) {
                 break;
             }
             let Some(next) = socket.recv().now_or_never() else {
                 break;
             };
             flow = self.message(next);
-            self.turn += 1;
+            self.batch_len += 1;
         }
         flow
     }
@@ -334,36 +334,40 @@ impl Session {
             None => return Flow::Gone,
             // The frame exceeds the library's limit or is not valid UTF-8.
             Some(Err(error)) => {
-                tracing::debug!(%error, "a socket ended in an error");
+                tracing::debug!(%error, "WebSocket read failed");
                 return Flow::Close(Close::Malformed);
             }
             Some(Ok(message)) => message,
         };
-        self.heard = Instant::now();
+        self.last_received = Instant::now();
         self.pinged = false;
-        if self.pace.take(&(), self.begun.elapsed().as_millis() as u64).is_err() {
+        if self
+            .rate_limiter
+            .take(&(), self.begun.elapsed().as_millis() as u64)
+            .is_err()
+        {
             return Flow::Close(Close::TooMany);
         }
         match message {
-            Message::Text(text) => self.hear(&text),
+            Message::Text(text) => self.handle_frame(&text),
             Message::Binary(_) => {
-                self.strike("frames are text");
+                self.strike("frames must be text");
                 Flow::Close(Close::Malformed)
             }
-            Message::Ping(_) | Message::Pong(_) => Flow::On,
+            Message::Ping(_) | Message::Pong(_) => Flow::Continue,
             Message::Close(_) => Flow::Gone,
         }
     }
 
     /// The next timer deadline: ping, idle timeout, drain or token expiry.
-    fn next_look(&self) -> Instant {
+    fn next_deadline(&self) -> Instant {
         let options = &self.state.options;
-        let quiet = if self.pinged {
+        let idle_ms = if self.pinged {
             options.silence_ms
         } else {
             options.ping_ms
         };
-        let mut at = self.heard + Duration::from_millis(quiet);
+        let mut at = self.last_received + Duration::from_millis(idle_ms);
         if let Some(user) = &self.user {
             let left = user.expires_at_ms.saturating_sub(wall_ms());
             at = at.min(Instant::now() + Duration::from_millis(left));
@@ -371,104 +375,116 @@ impl Session {
         self.leave_at.map_or(at, |leave| leave.min(at))
     }
 
-    fn look(&mut self) -> Flow {
+    fn on_timer(&mut self) -> Flow {
         if self.leave_at.is_some_and(|at| at <= Instant::now()) {
             return Flow::Close(Close::Draining);
         }
-        if self.user.as_ref().is_some_and(|user| self.state.tokens.is_over(user)) {
+        if self
+            .user
+            .as_ref()
+            .is_some_and(|user| self.state.tokens.is_expired_or_revoked(user))
+        {
             return Flow::Close(Close::Token);
         }
-        let quiet = self.heard.elapsed().as_millis() as u64;
-        if quiet >= self.state.options.silence_ms {
+        let idle_ms = self.last_received.elapsed().as_millis() as u64;
+        if idle_ms >= self.state.options.silence_ms {
             return Flow::Close(Close::Slow);
         }
-        if !self.pinged && quiet >= self.state.options.ping_ms {
+        if !self.pinged && idle_ms >= self.state.options.ping_ms {
             self.pinged = true;
-            self.inbox.ping();
+            self.replies.ping();
         }
-        Flow::On
+        Flow::Continue
     }
 
     /// Writes a bounded batch: queued replies first, then room frames.
-    async fn pump(&mut self, socket: &mut WebSocket) -> Flow {
-        if self.inbox.overflown() {
+    async fn flush_batch(&mut self, socket: &mut WebSocket) -> Flow {
+        if self.replies.has_overflowed() {
             return Flow::Close(Close::Slow);
         }
         let mut out = Vec::new();
-        for item in self.inbox.take() {
+        for item in self.replies.take() {
             match item {
-                Item::Frame(frame) => out.push(Message::Text(frame)),
-                Item::Ping => out.push(Message::Ping(axum::body::Bytes::new())),
-                Item::Seated { join, seat, frames } => self.seated(join, *seat, frames, &mut out),
-                Item::Refused { join } => self.seats.retain(|s| s.join != join),
-                Item::Snapshot { join, start } => self.restarted(join, start, &mut out),
+                Reply::Frame(frame) => out.push(Message::Text(frame)),
+                Reply::Ping => out.push(Message::Ping(axum::body::Bytes::new())),
+                Reply::Joined {
+                    join,
+                    subscription,
+                    frames,
+                } => self.on_joined(join, *subscription, frames, &mut out),
+                Reply::Refused { join } => self.joined.retain(|s| s.join != join),
+                Reply::Snapshot { join, start } => self.on_snapshot(join, start, &mut out),
             }
         }
         let mut frames: Vec<Utf8Bytes> = Vec::new();
         let mut more = false;
-        for i in 0..self.seats.len() {
+        for i in 0..self.joined.len() {
             more |= self.read(i, &mut frames);
         }
         out.extend(frames.into_iter().map(Message::Text));
         metrics::sent(out.len() as u64);
         if !out.is_empty() {
-            let patience = Duration::from_millis(self.state.options.send_ms);
-            match time::timeout(patience, write(socket, out)).await {
+            let timeout = Duration::from_millis(self.state.options.send_ms);
+            match time::timeout(timeout, write(socket, out)).await {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) => return Flow::Gone,
                 Err(_) => return Flow::Close(Close::Slow),
             }
         }
         if more {
-            self.inbox.wake.notify_one();
+            self.replies.wake.notify_one();
         }
-        Flow::On
+        Flow::Continue
     }
 
     /// Reads one subscription's batch and returns whether it has more.
     fn read(&mut self, i: usize, frames: &mut Vec<Utf8Bytes>) -> bool {
-        let seated = &mut self.seats[i];
-        let Some(seat) = &mut seated.seat else { return false };
-        let turn = if seated.waiting {
-            seat.read_side(frames)
-        } else {
-            seat.read(self.state.options.viewer_lag_max, frames)
+        let entry = &mut self.joined[i];
+        let Some(subscription) = &mut entry.subscription else {
+            return false;
         };
-        if turn.skipped > 0 {
-            metrics::chat_skipped(turn.skipped);
+        let batch = if entry.waiting {
+            subscription.read_non_events(frames)
+        } else {
+            subscription.read(self.state.options.viewer_lag_max, frames)
+        };
+        if batch.skipped > 0 {
+            metrics::chat_skipped(batch.skipped);
         }
-        if turn.snapshot {
+        if batch.snapshot {
             metrics::fell_behind();
-            seated.waiting = true;
-            let (room, inbox, join) = (seat.room().clone(), self.inbox.clone(), seated.join);
+            entry.waiting = true;
+            let (room, replies, join) = (subscription.room().clone(), self.replies.clone(), entry.join);
             tokio::spawn(async move {
                 let start = room.snapshot(0).await;
-                inbox.put(Item::Snapshot {
+                replies.push_reply(Reply::Snapshot {
                     join,
                     start: start.ok(),
                 });
             });
         }
-        turn.more
+        batch.more
     }
 
-    fn seated(&mut self, join: u64, seat: Seat, frames: Vec<Utf8Bytes>, out: &mut Vec<Message>) {
+    fn on_joined(&mut self, join: u64, subscription: Subscription, frames: Vec<Utf8Bytes>, out: &mut Vec<Message>) {
         // If the client has left or rejoined in the meantime, the subscription is dropped.
-        if let Some(seated) = self.seats.iter_mut().find(|s| s.join == join) {
-            seated.seat = Some(seat);
+        if let Some(entry) = self.joined.iter_mut().find(|s| s.join == join) {
+            entry.subscription = Some(subscription);
             out.extend(frames.into_iter().map(Message::Text));
         }
     }
 
-    fn restarted(&mut self, join: u64, start: Option<Start>, out: &mut Vec<Message>) {
-        let Some(seated) = self.seats.iter_mut().find(|s| s.join == join) else {
+    fn on_snapshot(&mut self, join: u64, start: Option<StartPoint>, out: &mut Vec<Message>) {
+        let Some(entry) = self.joined.iter_mut().find(|s| s.join == join) else {
             return;
         };
-        let Some(seat) = &mut seated.seat else { return };
-        seated.waiting = false;
+        let Some(subscription) = &mut entry.subscription else {
+            return;
+        };
+        entry.waiting = false;
         // If the snapshot failed, the next read sends the latest state and requests another.
         if let Some(start) = start {
-            seat.moved(&start);
+            subscription.after_snapshot(&start);
             out.extend(start.frames.into_iter().map(Message::Text));
         }
     }
@@ -479,14 +495,14 @@ mod tests {
     use super::*;
 
     /// The size of a session's future.
-    fn size<F: Future>(_: impl FnOnce(Arc<State>, WebSocket) -> F) -> usize {
+    fn size<F: Future>(_: impl FnOnce(Arc<AppState>, WebSocket) -> F) -> usize {
         size_of::<F>()
     }
 
     #[test]
-    fn who_says_many_things_pauses_for_the_line_beyond_what_is_free() {
+    fn throttling_grows_with_lag_and_batch_size() {
         let ms = Duration::from_millis;
-        for (line, free, said, expect) in [
+        for (lag, threshold, messages, expect) in [
             (0, 2, 8, None),
             (1, 2, 8, None),
             (3, 2, 2, Some(2)),
@@ -494,7 +510,11 @@ mod tests {
             (500, 2, 8, Some(40)),
             (500, 0, 8, None),
         ] {
-            assert_eq!(pause(ms(line), ms(free), said), expect.map(ms), "{line} {free} {said}");
+            assert_eq!(
+                throttle_delay(ms(lag), ms(threshold), messages),
+                expect.map(ms),
+                "{lag} {threshold} {messages}"
+            );
         }
     }
 

@@ -3,7 +3,7 @@
 //! Replies are never dropped silently. On overflow the connection is closed with 4408, and the client reconnects and
 //! retries with the same ids.
 
-use crate::room::{Seat, Start};
+use crate::room::{StartPoint, Subscription};
 use axum::extract::ws::Utf8Bytes;
 use parking_lot::Mutex;
 use std::{
@@ -15,13 +15,13 @@ use std::{
 };
 use tokio::sync::Notify;
 
-pub(super) enum Item {
+pub(super) enum Reply {
     Frame(Utf8Bytes),
     Ping,
     /// A join succeeded.
-    Seated {
+    Joined {
         join: u64,
-        seat: Box<Seat>,
+        subscription: Box<Subscription>,
         frames: Vec<Utf8Bytes>,
     },
     /// A join failed. The error frame is queued separately.
@@ -31,20 +31,20 @@ pub(super) enum Item {
     /// The snapshot for a lagging viewer.
     Snapshot {
         join: u64,
-        start: Option<Start>,
+        start: Option<StartPoint>,
     },
 }
 
 #[derive(Default)]
-struct Waiting {
-    items: VecDeque<Item>,
+struct Queued {
+    items: VecDeque<Reply>,
     bytes: usize,
 }
 
-pub(super) struct Inbox {
+pub(super) struct ReplyQueue {
     /// Notified by both helper tasks and rooms.
     pub(super) wake: Arc<Notify>,
-    waiting: Mutex<Waiting>,
+    queued: Mutex<Queued>,
     bytes_max: usize,
     /// In-flight bids.
     pub(super) bids: Arc<AtomicUsize>,
@@ -52,11 +52,11 @@ pub(super) struct Inbox {
     pub(super) joins: Arc<AtomicUsize>,
 }
 
-impl Inbox {
-    pub(super) fn new(bytes_max: usize) -> Inbox {
-        Inbox {
+impl ReplyQueue {
+    pub(super) fn new(bytes_max: usize) -> ReplyQueue {
+        ReplyQueue {
             wake: Arc::default(),
-            waiting: Mutex::default(),
+            queued: Mutex::default(),
             bytes_max,
             bids: Arc::default(),
             joins: Arc::default(),
@@ -64,58 +64,58 @@ impl Inbox {
     }
 
     pub(super) fn push(&self, frame: Utf8Bytes) {
-        self.put(Item::Frame(frame));
+        self.push_reply(Reply::Frame(frame));
     }
 
     /// Queues a frame without a wake-up. For the session's own task, which drains the queue before it sleeps.
-    pub(super) fn push_own(&self, frame: Utf8Bytes) {
-        self.keep(Item::Frame(frame));
+    pub(super) fn push_without_wake(&self, frame: Utf8Bytes) {
+        self.enqueue(Reply::Frame(frame));
     }
 
     pub(super) fn ping(&self) {
-        self.put(Item::Ping);
+        self.push_reply(Reply::Ping);
     }
 
-    pub(super) fn put(&self, item: Item) {
-        self.keep(item);
+    pub(super) fn push_reply(&self, item: Reply) {
+        self.enqueue(item);
         self.wake.notify_one();
     }
 
-    fn keep(&self, item: Item) {
-        let mut waiting = self.waiting.lock();
+    fn enqueue(&self, item: Reply) {
+        let mut queued = self.queued.lock();
         // Only frames can pile up. There is at most one join or snapshot per subscription.
-        if let Item::Frame(frame) = &item {
-            waiting.bytes += frame.len();
+        if let Reply::Frame(frame) = &item {
+            queued.bytes += frame.len();
         }
-        if waiting.bytes <= self.bytes_max {
-            waiting.items.push_back(item);
+        if queued.bytes <= self.bytes_max {
+            queued.items.push_back(item);
         }
     }
 
     /// Whether a reply did not fit, in which case the session must close.
-    pub(super) fn overflown(&self) -> bool {
-        self.waiting.lock().bytes > self.bytes_max
+    pub(super) fn has_overflowed(&self) -> bool {
+        self.queued.lock().bytes > self.bytes_max
     }
 
-    pub(super) fn take(&self) -> VecDeque<Item> {
-        let mut waiting = self.waiting.lock();
-        waiting.bytes = 0;
-        std::mem::take(&mut waiting.items)
+    pub(super) fn take(&self) -> VecDeque<Reply> {
+        let mut queued = self.queued.lock();
+        queued.bytes = 0;
+        std::mem::take(&mut queued.items)
     }
 }
 
 /// Counts one in-flight operation against a limit, until it is dropped.
-pub(super) struct OnItsWay(Arc<AtomicUsize>);
+pub(super) struct InFlightGuard(Arc<AtomicUsize>);
 
-impl OnItsWay {
-    pub(super) fn begin(count: &Arc<AtomicUsize>, max: usize) -> Option<OnItsWay> {
+impl InFlightGuard {
+    pub(super) fn begin(count: &Arc<AtomicUsize>, max: usize) -> Option<InFlightGuard> {
         let room = |n: usize| (n < max).then_some(n + 1);
         count.fetch_update(Ordering::Relaxed, Ordering::Relaxed, room).ok()?;
-        Some(OnItsWay(count.clone()))
+        Some(InFlightGuard(count.clone()))
     }
 }
 
-impl Drop for OnItsWay {
+impl Drop for InFlightGuard {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -127,25 +127,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn verdicts_beyond_the_bound_end_the_session_instead_of_being_dropped_unseen() {
-        let inbox = Inbox::new(10);
-        inbox.push("12345".into());
-        inbox.push("12345".into());
-        assert!(!inbox.overflown());
-        assert_eq!(inbox.take().len(), 2);
+    fn overflow_is_reported_instead_of_dropping_verdicts() {
+        let replies = ReplyQueue::new(10);
+        replies.push("12345".into());
+        replies.push("12345".into());
+        assert!(!replies.has_overflowed());
+        assert_eq!(replies.take().len(), 2);
         for _ in 0..3 {
-            inbox.push("12345".into());
+            replies.push("12345".into());
         }
-        assert!(inbox.overflown());
+        assert!(replies.has_overflowed());
     }
 
     #[test]
-    fn what_is_on_its_way_is_bounded_and_counted_down() {
+    fn in_flight_guards_are_bounded_and_released() {
         let count = Arc::default();
-        let one = OnItsWay::begin(&count, 2).unwrap();
-        let _two = OnItsWay::begin(&count, 2).unwrap();
-        assert!(OnItsWay::begin(&count, 2).is_none());
+        let one = InFlightGuard::begin(&count, 2).unwrap();
+        let _two = InFlightGuard::begin(&count, 2).unwrap();
+        assert!(InFlightGuard::begin(&count, 2).is_none());
         drop(one);
-        assert!(OnItsWay::begin(&count, 2).is_some());
+        assert!(InFlightGuard::begin(&count, 2).is_some());
     }
 }

@@ -24,29 +24,29 @@ pub(crate) fn sign_in(name: &str) -> Wish {
 pub(crate) struct Accounts {
     people: Mutex<People>,
     /// Every command received.
-    wishes: watch::Sender<Vec<Wish>>,
+    commands: watch::Sender<Vec<Wish>>,
 }
 
 impl Accounts {
-    pub(crate) fn ask(&self, person: &Id, wish: Wish) -> Told {
+    pub(crate) fn apply(&self, person: &Id, command: Wish) -> Told {
         let ask = Ask {
             person: person.clone(),
             now_ms: 1,
-            wish: wish.clone(),
+            wish: command.clone(),
         };
-        let told = self.people.lock().apply(&ask);
-        self.wishes.send_modify(|wishes| wishes.push(wish));
-        told
+        let response = self.people.lock().apply(&ask);
+        self.commands.send_modify(|commands| commands.push(command));
+        response
     }
 
     /// Waits until some account has received this command.
-    pub(crate) async fn is_asked(&self, wish: &Wish) {
-        let mut wishes = self.wishes.subscribe();
-        wishes.wait_for(|wishes| wishes.contains(wish)).await.unwrap();
+    pub(crate) async fn wait_for_command(&self, command: &Wish) {
+        let mut commands = self.commands.subscribe();
+        commands.wait_for(|commands| commands.contains(command)).await.unwrap();
     }
 
-    pub(crate) fn asked_count(&self) -> usize {
-        self.wishes.borrow().len()
+    pub(crate) fn command_count(&self) -> usize {
+        self.commands.borrow().len()
     }
 
     pub(crate) fn listening(&self) -> Vec<Arc<Person>> {

@@ -1,6 +1,6 @@
 //! The admin API: authorization, request parsing and progress reporting.
 
-use crate::kit::{Kit, answer, options};
+use crate::harness::{TestEdge, options, send_json};
 use auction::Rights;
 use reqwest::{Method, RequestBuilder};
 use router::Options;
@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use testkit::timing;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-async fn open() -> Kit {
-    Kit::with(Options {
+async fn open() -> TestEdge {
+    TestEdge::with(Options {
         admin: true,
         image_max: 64,
         request_ms: timing::window_ms(300),
@@ -18,17 +18,17 @@ async fn open() -> Kit {
     .await
 }
 
-fn token(kit: &Kit, who: &str, rights: Rights) -> String {
+fn token(kit: &TestEdge, who: &str, rights: Rights) -> String {
     let id = auction::Id::parse(who).unwrap();
     kit.edge.tokens().mint(&id, who, rights).unwrap().0
 }
 
-fn call(kit: &Kit, method: Method, path: &str) -> RequestBuilder {
+fn call(kit: &TestEdge, method: Method, path: &str) -> RequestBuilder {
     kit.http.request(method, kit.url(&format!("/api/v1/admin/{path}")))
 }
 
 /// A restore request.
-fn put(kit: &Kit, query: &str, image: &str) -> RequestBuilder {
+fn put(kit: &TestEdge, query: &str, image: &str) -> RequestBuilder {
     let call = call(kit, Method::POST, &format!("shards/3/restore{query}"));
     let call = call.bearer_auth(token(kit, "olga", Rights::OPERATOR));
     call.header("content-type", "application/octet-stream")
@@ -58,9 +58,9 @@ async fn events(request: RequestBuilder) -> Vec<(String, Value)> {
 }
 
 #[tokio::test]
-async fn operators_act_and_auditors_look() {
+async fn operators_write_and_auditors_read() {
     let kit = open().await;
-    let closed = Kit::new().await;
+    let closed = TestEdge::new().await;
     // path | method | allowed for auditors
     let table = [
         ("versions", Method::GET, true),
@@ -70,7 +70,7 @@ async fn operators_act_and_auditors_look() {
         ("shards/3/unsafe-recover", Method::POST, false),
     ];
     for (path, method, auditors) in table {
-        let status = async |kit: &Kit, rights: Option<Rights>| {
+        let status = async |kit: &TestEdge, rights: Option<Rights>| {
             let call = call(kit, method.clone(), path);
             let call = match rights {
                 Some(rights) => call.bearer_auth(token(kit, "x", rights)),
@@ -81,7 +81,7 @@ async fn operators_act_and_auditors_look() {
             } else {
                 call
             };
-            answer(call).await.0.as_u16()
+            send_json(call).await.0.as_u16()
         };
         assert_eq!(status(&kit, None).await, 401, "{path}: nobody");
         assert_eq!(status(&kit, Some(Rights::SELLER)).await, 403, "{path}: a seller");
@@ -100,7 +100,7 @@ async fn operators_act_and_auditors_look() {
 }
 
 #[tokio::test]
-async fn a_node_joins_by_hand() {
+async fn a_node_can_be_added_manually() {
     let kit = open().await;
     let join = async |more: Value| {
         let mut change =
@@ -110,23 +110,23 @@ async fn a_node_joins_by_hand() {
             .unwrap()
             .extend(more.as_object().unwrap().clone());
         let call = call(&kit, Method::POST, "changes").bearer_auth(token(&kit, "olga", Rights::OPERATOR));
-        answer(call.json(&json!({"change": change}))).await
+        send_json(call.json(&json!({"change": change}))).await
     };
-    let (status, told) = join(json!({"newest": 2})).await;
-    assert_eq!(status, 200, "{told}");
-    let change = told["change"].as_str().unwrap();
+    let (status, response) = join(json!({"newest": 2})).await;
+    assert_eq!(status, 200, "{response}");
+    let change = response["change"].as_str().unwrap();
     assert!(
         change.starts_with("Join") && change.contains("zone: \"d\"") && change.contains("weight: 1"),
         "{change}"
     );
-    assert_eq!(told["newest"], 2);
+    assert_eq!(response["newest"], 2);
     for odd in [json!({"id": -1}), json!({"zone": 5}), json!({"colour": "red"})] {
         assert!(join(odd.clone()).await.0.is_client_error(), "{odd}");
     }
 }
 
 #[tokio::test]
-async fn an_image_is_octets_and_what_they_are() {
+async fn a_backup_has_a_body_and_metadata() {
     let kit = open().await;
     let olga = token(&kit, "olga", Rights::OPERATOR);
     let whole = call(&kit, Method::GET, "shards/3/image")
@@ -138,27 +138,27 @@ async fn an_image_is_octets_and_what_they_are() {
     assert_eq!((&head["shard"], &head["who"]), (&json!(3), &json!("olga")));
     assert_eq!(whole.headers()["content-type"], "application/octet-stream");
     assert_eq!(whole.bytes().await.unwrap(), "all of it");
-    let (status, head) = answer(call(&kit, Method::GET, "shards/3/image?dry_run=true").bearer_auth(&olga)).await;
+    let (status, head) = send_json(call(&kit, Method::GET, "shards/3/image?dry_run=true").bearer_auth(&olga)).await;
     assert_eq!((status.as_u16(), &head["shard"]), (200, &json!(3)));
-    let (status, why) = answer(call(&kit, Method::GET, "shards/5/image").bearer_auth(&olga)).await;
+    let (status, why) = send_json(call(&kit, Method::GET, "shards/5/image").bearer_auth(&olga)).await;
     assert_eq!((status.as_u16(), &why["refused"]["code"]), (409, &json!("not_leader")));
-    let (status, _) = answer(call(&kit, Method::GET, "shards/x/image").bearer_auth(&olga)).await;
+    let (status, _) = send_json(call(&kit, Method::GET, "shards/x/image").bearer_auth(&olga)).await;
     assert_eq!(status, 404);
 }
 
 #[tokio::test]
-async fn long_work_is_told_at_its_end_or_step_by_step() {
+async fn a_restore_reports_its_result_or_streams_progress() {
     let kit = open().await;
-    let (status, done) = answer(put(&kit, "?force=a%20drill", "octets")).await;
+    let (status, done) = send_json(put(&kit, "?force=a%20drill", "octets")).await;
     let wanted = json!({"shard": 3, "who": "olga", "why": "a drill", "dry_run": false, "image": "octets"});
     assert_eq!((status.as_u16(), &done), (200, &wanted));
-    let (status, why) = answer(put(&kit, "", "octets")).await;
+    let (status, why) = send_json(put(&kit, "", "octets")).await;
     assert_eq!((status.as_u16(), &why["refused"]["code"]), (409, &json!("gives_up")));
-    let told = events(put(&kit, "?force=a%20drill&dry_run=true", "octets")).await;
-    let names: Vec<_> = told.iter().map(|(name, _)| name.as_str()).collect();
+    let response = events(put(&kit, "?force=a%20drill&dry_run=true", "octets")).await;
+    let names: Vec<_> = response.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(names, ["progress", "done"]);
     assert_eq!(
-        (&told[0].1["step"], &told[1].1["dry_run"]),
+        (&response[0].1["step"], &response[1].1["dry_run"]),
         (&json!("weighed"), &json!(true))
     );
     let olga = token(&kit, "olga", Rights::OPERATOR);
@@ -167,12 +167,12 @@ async fn long_work_is_told_at_its_end_or_step_by_step() {
             .bearer_auth(&olga)
             .json(&body)
     };
-    let told = events(recover(json!({}))).await;
+    let response = events(recover(json!({}))).await;
     assert_eq!(
-        (told[1].0.as_str(), &told[1].1["refused"]["code"]),
+        (response[1].0.as_str(), &response[1].1["refused"]["code"]),
         ("refused", &json!("gives_up"))
     );
-    let (status, done) = answer(recover(json!({"force": "burnt"}))).await;
+    let (status, done) = send_json(recover(json!({"force": "burnt"}))).await;
     assert_eq!(
         (status.as_u16(), &done["why"], &done["image"]),
         (200, &json!("burnt"), &Value::Null)
@@ -180,7 +180,7 @@ async fn long_work_is_told_at_its_end_or_step_by_step() {
 }
 
 /// Sends an unterminated chunked backup and returns the response status.
-async fn chunked(kit: &Kit, chunks: &str) -> String {
+async fn chunked(kit: &TestEdge, chunks: &str) -> String {
     let mut socket = tokio::net::TcpStream::connect(kit.addr).await.unwrap();
     let olga = token(kit, "olga", Rights::OPERATOR);
     let request = format!(
@@ -194,10 +194,14 @@ async fn chunked(kit: &Kit, chunks: &str) -> String {
 }
 
 #[tokio::test]
-async fn an_image_that_is_none_is_refused() {
+async fn an_invalid_backup_upload_is_rejected() {
     let kit = open().await;
     let long = "x".repeat(65);
-    assert_eq!(answer(put(&kit, "", &long)).await.0, 413, "it says that it is too long");
+    assert_eq!(
+        send_json(put(&kit, "", &long)).await.0,
+        413,
+        "it says that it is too long"
+    );
     let piece = format!("28\r\n{}\r\n", &long[..40]);
     assert_eq!(chunked(&kit, &piece.repeat(2)).await, "413", "it doesn't say");
     assert_eq!(chunked(&kit, &piece).await, "504", "it breaks off");
@@ -205,8 +209,8 @@ async fn an_image_that_is_none_is_refused() {
     let text = call(&kit, Method::POST, "shards/3/restore")
         .bearer_auth(&olga)
         .body("{}");
-    assert_eq!(answer(text).await.0, 415);
+    assert_eq!(send_json(text).await.0, 415);
     for query in ["?dry_run=maybe", "?colour=red"] {
-        assert_eq!(answer(put(&kit, query, "octets")).await.0, 400, "{query}");
+        assert_eq!(send_json(put(&kit, query, "octets")).await.0, 400, "{query}");
     }
 }

@@ -1,22 +1,22 @@
 //! Malformed, oversized, late and unauthorized input over HTTP and WebSocket gets the right error code and changes
 //! nothing.
 
-use crate::kit::{Guest, Kit, Ws, answer, item};
+use crate::harness::{TestEdge, TestUser, Ws, item, send_json};
 use auction::Action;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-struct Scene {
-    kit: Kit,
-    seller: Guest,
-    bidder: Guest,
-    expired: Guest,
-    foreign: Guest,
+struct Fixture {
+    kit: TestEdge,
+    seller: TestUser,
+    bidder: TestUser,
+    expired: TestUser,
+    foreign: TestUser,
 }
 
 /// Live auctions (one led at 5,000), a cancelled one, a draft, and users.
-async fn scene() -> Scene {
-    let kit = Kit::new().await;
+async fn fixture() -> Fixture {
+    let kit = TestEdge::new().await;
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
     for id in ["live", "over", "late"] {
         kit.live(&seller, id).await;
@@ -40,13 +40,13 @@ async fn scene() -> Scene {
         };
         let id = auction::Id::parse(&bidder.id).unwrap();
         let tokens = router::auth::Tokens::new(&options);
-        Guest {
+        TestUser {
             token: tokens.mint(&id, "x", auction::Rights::BIDDER).unwrap().0,
             id: bidder.id.clone(),
         }
     };
     let (expired, foreign) = (stranger(b"test", 0), stranger(b"another cluster", 60_000));
-    Scene {
+    Fixture {
         kit,
         seller,
         bidder,
@@ -55,9 +55,9 @@ async fn scene() -> Scene {
     }
 }
 
-impl Scene {
+impl Fixture {
     /// Looks up a caller by its name in a table. An empty name is anonymous.
-    fn who(&self, name: &str) -> Option<&Guest> {
+    fn who(&self, name: &str) -> Option<&TestUser> {
         match name {
             "" => None,
             "seller" => Some(&self.seller),
@@ -69,14 +69,14 @@ impl Scene {
     }
 }
 
-fn unchanged(kit: &Kit, before: &[u64]) {
+fn unchanged(kit: &TestEdge, before: &[u64]) {
     let after: Vec<u64> = ["live", "over", "late", "draft"]
         .map(|a| kit.fake.view(a).unwrap().seq)
         .to_vec();
     assert_eq!(after, before, "nothing else changes");
 }
 
-fn seqs(kit: &Kit) -> Vec<u64> {
+fn seqs(kit: &TestEdge) -> Vec<u64> {
     ["live", "over", "late", "draft"]
         .map(|a| kit.fake.view(a).unwrap().seq)
         .to_vec()
@@ -122,7 +122,7 @@ const HTTP_BIDS: &[(&str, &str, &str, &str, u16, &str)] = &[
 
 #[tokio::test]
 async fn bids_over_http() {
-    let s = scene().await;
+    let s = fixture().await;
     let before = seqs(&s.kit);
     let big = format!("{{\"amount\": 6000, \"pad\": \"{}\"}}", "x".repeat(40_000));
     let oversized = ("oversized", "live", "bidder", big.as_str(), 413, "too_large");
@@ -135,7 +135,7 @@ async fn bids_over_http() {
         if let Some(who) = s.who(who) {
             request = request.bearer_auth(&who.token);
         }
-        let (got, answer) = answer(request.body(body.to_owned())).await;
+        let (got, answer) = send_json(request.body(body.to_owned())).await;
         assert_eq!(
             (got.as_u16(), answer["code"].as_str()),
             (status, Some(code)),
@@ -150,7 +150,7 @@ async fn bids_over_http() {
 
 #[tokio::test]
 async fn keys_over_http() {
-    let s = scene().await;
+    let s = fixture().await;
     assert_eq!(s.kit.bid("live", &s.bidder, "mine", 6_000).await.0, 200);
     let before = seqs(&s.kit);
     let (status, body) = s.kit.bid("live", &s.bidder, "mine", 7_000).await;
@@ -171,7 +171,7 @@ async fn keys_over_http() {
         if let Some(key) = key {
             request = request.header("idempotency-key", key);
         }
-        let (got, body) = answer(request.json(&json!({"amount": 9_000}))).await;
+        let (got, body) = send_json(request.json(&json!({"amount": 9_000}))).await;
         assert_eq!((got.as_u16(), body["code"].as_str()), (status, Some(code)), "{key:?}");
         unchanged(&s.kit, &before);
     }
@@ -184,14 +184,14 @@ async fn keys_over_http() {
         .header("idempotency-key", "f")
         .header("content-type", "text/plain")
         .body("{\"amount\":9000}");
-    let (got, body) = answer(form).await;
+    let (got, body) = send_json(form).await;
     assert_eq!((got.as_u16(), body["code"].as_str()), (415, Some("unsupported")));
     let garbage = s
         .kit
         .http
         .get(s.kit.url("/api/v1/auctions"))
         .header("authorization", "Basic abc");
-    assert_eq!(answer(garbage).await.0, 401);
+    assert_eq!(send_json(garbage).await.0, 401);
 }
 
 fn wrong(key: &str, value: Value) -> Value {
@@ -224,7 +224,7 @@ fn wrong_definitions() -> Vec<(&'static str, Value, u16, &'static str)> {
 
 #[tokio::test]
 async fn definitions_over_http() {
-    let s = scene().await;
+    let s = fixture().await;
     for (what, body, status, code) in wrong_definitions() {
         let (got, body) = s
             .kit
@@ -241,7 +241,7 @@ async fn definitions_over_http() {
 
 #[tokio::test]
 async fn others_may_not_touch_an_auction() {
-    let s = scene().await;
+    let s = fixture().await;
     let (bidder, stranger) = (&s.bidder, s.kit.guest("seller").await);
     let (got, _) = s
         .kit
@@ -276,10 +276,10 @@ async fn others_may_not_touch_an_auction() {
 
 #[tokio::test]
 async fn bids_over_the_websocket() {
-    let s = scene().await;
+    let s = fixture().await;
     let before = seqs(&s.kit);
-    let mut bidder = s.kit.signed(&s.bidder).await;
-    let mut seller = s.kit.signed(&s.seller).await;
+    let mut bidder = s.kit.authed_socket(&s.bidder).await;
+    let mut seller = s.kit.authed_socket(&s.seller).await;
     let mut nobody = s.kit.socket().await;
     // case | caller (0 bidder, 1 seller, 2 anonymous) | auction | amount | code
     let table = [
@@ -343,7 +343,7 @@ async fn bids_over_the_websocket() {
 type FrameRow = (&'static str, String, Option<&'static str>, u16);
 
 #[rustfmt::skip]
-fn frames(s: &Scene) -> Vec<FrameRow> {
+fn frames(s: &Fixture) -> Vec<FrameRow> {
     let long = json!({"t": "chat", "a": "live", "id": "x", "text": "y".repeat(5_000)}).to_string();
     let huge = "z".repeat(100_000);
     vec![
@@ -369,8 +369,8 @@ fn frames(s: &Scene) -> Vec<FrameRow> {
 }
 
 #[tokio::test]
-async fn frames_that_are_none() {
-    let s = scene().await;
+async fn malformed_frames() {
+    let s = fixture().await;
     for (what, frame, code, close) in frames(&s) {
         let mut ws: Ws = s.kit.socket().await;
         ws.raw(frame).await;
@@ -397,9 +397,9 @@ async fn frames_that_are_none() {
 }
 
 #[tokio::test]
-async fn chat_lines_that_are_none() {
-    let s = scene().await;
-    let mut ws = s.kit.signed(&s.bidder).await;
+async fn invalid_chat_messages() {
+    let s = fixture().await;
+    let mut ws = s.kit.authed_socket(&s.bidder).await;
     for (what, text, code) in [
         ("empty", String::new(), "invalid"),
         ("spaces", "   ".into(), "invalid"),
@@ -422,27 +422,27 @@ async fn chat_lines_that_are_none() {
 
 /// Fragments for random frames.
 #[rustfmt::skip]
-const PIECES: [&str; 24] = [
+const FRAGMENTS: [&str; 24] = [
     "{", "}", "[", "]", ":", ",", "\"t\"", "\"bid\"", "\"join\"", "\"hello\"", "\"chat\"", "\"ping\"",
     "\"a\"", "\"live\"", "\"id\"", "\"amount\"", "\"offset\"", "\"epoch\"", "1e99", "-0", "18446744073709551616", "null", "\"\\ud800\"", "\u{feff}"
 ];
 
 /// A connection may close only with a documented code, and the edge keeps serving.
 #[tokio::test]
-async fn noise_is_never_more_than_noise() {
-    let s = scene().await;
+async fn random_frames_change_nothing() {
+    let s = fixture().await;
     let before = seqs(&s.kit);
     for seed in 0u64..60 {
-        let mut dice = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
+        let mut rng = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
         let mut roll = |n: usize| {
-            dice ^= dice << 13;
-            dice ^= dice >> 7;
-            dice ^= dice << 17;
-            (dice % n as u64) as usize
+            rng ^= rng << 13;
+            rng ^= rng >> 7;
+            rng ^= rng << 17;
+            (rng % n as u64) as usize
         };
         let mut ws = s.kit.socket().await;
         for _ in 0..6 {
-            let frame: String = (0..roll(20)).map(|_| PIECES[roll(PIECES.len())]).collect();
+            let frame: String = (0..roll(20)).map(|_| FRAGMENTS[roll(FRAGMENTS.len())]).collect();
             ws.raw(frame).await;
         }
         // Valid JSON with random fields, to get past the parser.

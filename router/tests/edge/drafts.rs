@@ -1,6 +1,6 @@
 //! Drafts: audited deletion, relisting and scheduling.
 
-use crate::kit::{Kit, answer, item, options};
+use crate::harness::{TestEdge, item, options, send_json};
 use archive::{Archive, Journal};
 use auction::{Id, Reply, Rights};
 use reqwest::Method;
@@ -10,10 +10,10 @@ use std::time::Duration;
 use testkit::timing;
 use tokio::time::{sleep, timeout};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[tokio::test]
-async fn who_deletes_anothers_draft_is_written_down_though_the_answer_was_lost() {
+async fn a_staff_deletion_is_audited_despite_a_lost_response() {
     let home = tempfile::tempdir().unwrap();
     let archive = Archive::embedded(&home.path().join("archive")).unwrap();
     let journal = Journal::start(archive.clone(), &home.path().join("notes"), 10).unwrap();
@@ -21,47 +21,47 @@ async fn who_deletes_anothers_draft_is_written_down_though_the_answer_was_lost()
         deadline_ms: 200,
         ..options()
     };
-    let kit = Kit::wired(hasty, |ports| Ports { journal, ..ports }).await;
+    let kit = TestEdge::with_ports(hasty, |ports| Ports { journal, ..ports }).await;
     let seller = kit.guest("seller").await;
     kit.draft(&seller, "tea").await;
     let olga = Id::parse("olga").unwrap();
     let (token, _) = kit.edge.tokens().mint(&olga, "Olga", Rights::OPERATOR).unwrap();
     let delete = async || {
         let request = kit.http.delete(kit.url("/api/v1/auctions/tea")).bearer_auth(&token);
-        answer(request.header("idempotency-key", "k")).await.0.as_u16()
+        send_json(request.header("idempotency-key", "k")).await.0.as_u16()
     };
     // The first attempt is applied, but no response arrives before the deadline.
     for n in 0..10 {
         kit.fake.script(Reply::Unknown, n == 0);
     }
-    let mut told = delete().await;
-    assert_eq!(told, 504);
-    while told == 504 {
-        told = delete().await;
+    let mut response = delete().await;
+    assert_eq!(response, 504);
+    while response == 504 {
+        response = delete().await;
     }
-    assert_eq!(told, 204);
-    let deeds = async {
+    assert_eq!(response, 204);
+    let entries = async {
         loop {
-            let deeds = archive.notes("audit", None, 9).await.unwrap();
-            if !deeds.is_empty() {
-                return deeds;
+            let entries = archive.notes("audit", None, 9).await.unwrap();
+            if !entries.is_empty() {
+                return entries;
             }
             sleep(Duration::from_millis(50)).await;
         }
     };
-    let deeds = timeout(timing::limit(PATIENCE), deeds)
+    let entries = timeout(timing::limit(TIMEOUT), entries)
         .await
         .expect("it is written down");
-    let deed: Value = serde_json::from_str(&deeds[0].body).unwrap();
+    let entry: Value = serde_json::from_str(&entries[0].body).unwrap();
     assert_eq!(
-        (deeds.len(), &deed["who"], &deed["what"]),
+        (entries.len(), &entry["who"], &entry["what"]),
         (1, &json!("olga"), &json!("delete tea"))
     );
 }
 
 #[tokio::test]
-async fn sellers_repeat_no_auction_of_others() {
-    let kit = Kit::new().await;
+async fn sellers_relist_only_their_own_auctions() {
+    let kit = TestEdge::new().await;
     let (sue, tom) = (kit.guest("seller").await, kit.guest("seller").await);
     kit.live(&sue, "tea").await;
     kit.draft(&tom, "pot").await;
@@ -86,17 +86,17 @@ async fn sellers_repeat_no_auction_of_others() {
             if method == Method::PUT {
                 body["version"] = json!(1);
             }
-            let (status, told) = kit.call(method, path, Some(who), body).await;
+            let (status, response) = kit.call(method, path, Some(who), body).await;
             let want = if may { (done, "") } else { (422, "invalid") };
-            let code = told["code"].as_str().unwrap_or_default();
+            let code = response["code"].as_str().unwrap_or_default();
             assert_eq!((status.as_u16(), code), want, "{path}: row {n}");
         }
     }
 }
 
 #[tokio::test]
-async fn a_start_is_a_date_that_pages_can_show() {
-    let kit = Kit::new().await;
+async fn the_start_time_must_be_a_valid_date() {
+    let kit = TestEdge::new().await;
     let seller = kit.guest("seller").await;
     kit.draft(&seller, "tea").await;
     let api: Value = serde_json::from_str(&router::openapi()).unwrap();

@@ -1,7 +1,7 @@
 //! An account export is either complete or aborted.
 
 use crate::{
-    kit::{Kit, options},
+    harness::{TestEdge, options},
     search::seen,
 };
 use archive::{Archive, Note, Phase, Place, Seen, fold};
@@ -22,7 +22,7 @@ use std::sync::Arc;
 use testkit::timing;
 
 #[tokio::test]
-async fn an_account_s_export_leaves_nothing_out() {
+async fn an_export_is_complete() {
     let home = tempfile::tempdir().unwrap();
     let archive = Archive::embedded(home.path()).unwrap();
     let pots = (0..250).map(|n| Seen {
@@ -38,7 +38,7 @@ async fn an_account_s_export_leaves_nothing_out() {
             ..options()
         },
     );
-    let kit = Kit::wired(options, |ports| Ports { archive, ..ports }).await;
+    let kit = TestEdge::with_ports(options, |ports| Ports { archive, ..ports }).await;
     let (ann, seller) = (kit.member("ann"), kit.guest("seller").await);
     kit.live(&seller, "tea").await;
     for n in 0..600 {
@@ -56,7 +56,7 @@ async fn an_account_s_export_leaves_nothing_out() {
         add: Ties::BIDS,
         drop: Ties::default(),
     };
-    kit.fake.accounts.ask(&Id::parse(&ann.id).unwrap(), bids).unwrap();
+    kit.fake.accounts.apply(&Id::parse(&ann.id).unwrap(), bids).unwrap();
 
     let (status, all) = kit.call(Method::GET, "/api/v1/me/export", Some(&ann), json!({})).await;
     assert_eq!((status.as_u16(), &all["name"]), (200, &json!("ann")), "{all}");
@@ -66,7 +66,7 @@ async fn an_account_s_export_leaves_nothing_out() {
     assert_eq!((&last["seq"], &last["amount"]), (&json!(600), &json!(60_800)));
 
     // An unreadable auction aborts the export.
-    kit.fake.unread(Some("tea"));
+    kit.fake.make_unreadable(Some("tea"));
     let asked = kit.http.get(kit.url("/api/v1/me/export")).bearer_auth(&ann.token);
     let answer = asked.send().await.unwrap();
     assert_eq!(answer.status(), 200);
@@ -74,12 +74,12 @@ async fn an_account_s_export_leaves_nothing_out() {
 }
 
 /// Per-node archives that each hold one of Ann's orders. The node `away` is unreachable.
-struct Apart {
+struct PerNodeArchives {
     away: Option<u64>,
 }
 
 #[async_trait]
-impl Chats for Apart {
+impl Chats for PerNodeArchives {
     async fn say(&self, node: NodeId, _: &AuctionId, _: ChatLine) -> Result<ChatLine, PortError> {
         Err(PortError::Unreachable(node.0))
     }
@@ -117,13 +117,13 @@ impl Chats for Apart {
 }
 
 #[tokio::test]
-async fn an_export_has_what_is_one_s_own_at_all_nodes_or_breaks_off() {
+async fn an_export_covers_all_nodes_or_aborts() {
     // unreachable node | exported orders
     for (away, orders) in [(None, Some(json!(["lot2", "lot1"]))), (Some(2), None)] {
         let home = tempfile::tempdir().unwrap();
         let archive = Some(Archive::embedded(home.path()).unwrap());
-        let chats = Arc::new(Apart { away });
-        let kit = Kit::wired(options(), |ports| Ports {
+        let chats = Arc::new(PerNodeArchives { away });
+        let kit = TestEdge::with_ports(options(), |ports| Ports {
             archive,
             chats,
             ..ports
@@ -131,8 +131,8 @@ async fn an_export_has_what_is_one_s_own_at_all_nodes_or_breaks_off() {
         .await;
         let ann = kit.member("ann");
         let asked = kit.http.get(kit.url("/api/v1/me/export")).bearer_auth(&ann.token);
-        let told: Option<Value> = asked.send().await.unwrap().json().await.ok();
-        let listed = told.map(|all| {
+        let response: Option<Value> = asked.send().await.unwrap().json().await.ok();
+        let listed = response.map(|all| {
             let all = all["orders"].as_array().unwrap().iter();
             all.map(|one| one["auction"].clone()).collect::<Value>()
         });

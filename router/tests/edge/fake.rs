@@ -1,7 +1,7 @@
 //! An in-memory cluster of three nodes around a real `auction::Shard`. Tests advance its clock and inject faults
 //! explicitly: a node down, a scripted reply, a cut feed.
 
-pub(crate) mod pictures;
+pub(crate) mod media;
 mod streams;
 
 use crate::{
@@ -22,10 +22,10 @@ use futures_util::{StreamExt, stream, stream::BoxStream};
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId, ShardId};
 use router::{
-    chat::{DeskLimits, Hall, Rules},
+    chat::{ChatLimits, ChatRegistry, Rules},
     ports::{
-        Admin, AdminChange, AdminFounding, AdminImage, AdminStep, ChatLine, Chats, ClockEstimate, ClusterMapSource,
-        Freshness, PortError, Shards,
+        Admin, AdminChange, AdminStep, ChatLine, Chats, ClockEstimate, ClusterMapSource, Freshness, PortError,
+        RestoreRequest, ShardBackup, Shards,
     },
 };
 use std::{
@@ -41,7 +41,7 @@ struct Inner {
     now: Stamp,
     leader: u64,
     /// Overrides the leader that `Shards::leader` reports.
-    rumour: Option<u64>,
+    reported_leader: Option<u64>,
     down: BTreeSet<u64>,
     epoch: u64,
     /// Replies to return instead of verdicts. `true` applies the command first, as if the response were lost.
@@ -60,11 +60,11 @@ struct Inner {
     /// The leader's admission credit.
     drains: Option<u32>,
     /// Auctions that no replica can read.
-    unread: BTreeSet<AuctionId>,
+    unreadable: BTreeSet<AuctionId>,
     /// The last event that each lagging replica has.
     lags: BTreeMap<u64, u64>,
     /// The highest version requested from any replica.
-    newest_asked: u64,
+    max_version_read: u64,
     /// Stale views held by partitioned nodes.
     old: BTreeMap<(u64, AuctionId), AuctionView>,
 }
@@ -74,14 +74,14 @@ pub(crate) struct Fake {
     inner: Arc<Mutex<Inner>>,
     map: watch::Sender<Arc<ClusterMap>>,
     clock_news: watch::Sender<u64>,
-    hall: Hall,
+    hall: ChatRegistry,
     slow: Arc<tokio::sync::Mutex<()>>,
     /// The cursor of each request for closed auctions.
-    over_asked: watch::Sender<Vec<Option<AuctionId>>>,
+    closed_page_requests: watch::Sender<Vec<Option<AuctionId>>>,
     /// Requests for closed auctions with this cursor block.
-    over_held: watch::Sender<Option<AuctionId>>,
+    blocked_cursor: watch::Sender<Option<AuctionId>>,
     pub(crate) accounts: Arc<Accounts>,
-    pub(crate) goods: Arc<pictures::Pictures>,
+    pub(crate) goods: Arc<media::FakeMedia>,
 }
 
 fn id(text: &str) -> Id {
@@ -102,7 +102,7 @@ impl Fake {
             orders: Orders::default(),
             now: Stamp(1_000),
             leader: 2,
-            rumour: None,
+            reported_leader: None,
             down: BTreeSet::new(),
             epoch: 7,
             scripted: VecDeque::new(),
@@ -115,19 +115,19 @@ impl Fake {
             stopped: Vec::new(),
             replica_here: false,
             drains: None,
-            unread: BTreeSet::new(),
+            unreadable: BTreeSet::new(),
             lags: BTreeMap::new(),
-            newest_asked: 0,
+            max_version_read: 0,
             old: BTreeMap::new(),
         };
         Fake {
             inner: Arc::new(Mutex::new(inner)),
             map: watch::channel(Arc::new(map::three_nodes())).0,
             clock_news: watch::Sender::new(0),
-            hall: Hall::new(DeskLimits::default(), router::Commons::default()),
+            hall: ChatRegistry::new(ChatLimits::default(), router::RedisState::default()),
             slow: Arc::default(),
-            over_asked: watch::Sender::default(),
-            over_held: watch::Sender::default(),
+            closed_page_requests: watch::Sender::default(),
+            blocked_cursor: watch::Sender::default(),
             accounts: Arc::default(),
             goods: Arc::default(),
         }
@@ -169,8 +169,8 @@ impl Fake {
     }
 
     /// Makes an auction unreadable. `None` restores it.
-    pub(crate) fn unread(&self, auction: Option<&str>) {
-        self.inner.lock().unread = auction.map(id).into_iter().collect();
+    pub(crate) fn make_unreadable(&self, auction: Option<&str>) {
+        self.inner.lock().unreadable = auction.map(id).into_iter().collect();
     }
 
     /// Limits a node's replica to events up to `upto`.
@@ -179,12 +179,12 @@ impl Fake {
     }
 
     /// The highest version requested from a replica. A real replica would wait for it.
-    pub(crate) fn newest_asked(&self) -> u64 {
-        self.inner.lock().newest_asked
+    pub(crate) fn max_version_read(&self) -> u64 {
+        self.inner.lock().max_version_read
     }
 
     /// Partitions a node, which keeps the auction's current view.
-    pub(crate) fn stands(&self, node: u64, auction: &str) {
+    pub(crate) fn partition(&self, node: u64, auction: &str) {
         let mut inner = self.inner.lock();
         let view = inner.shard.view(&id(auction)).unwrap();
         inner.old.insert((node, id(auction)), view);
@@ -192,25 +192,29 @@ impl Fake {
     }
 
     /// Blocks requests for closed auctions with this cursor, until the next call.
-    pub(crate) fn hold_over(&self, after: Option<&str>) {
-        self.over_held.send_replace(after.map(id));
+    pub(crate) fn block_closed_page(&self, after: Option<&str>) {
+        self.blocked_cursor.send_replace(after.map(id));
     }
 
     /// Waits for a request for closed auctions with this cursor.
-    pub(crate) async fn over_is_asked(&self, after: &str) {
+    pub(crate) async fn wait_closed_page(&self, after: &str) {
         let after = Some(id(after));
-        let mut asked = self.over_asked.subscribe();
+        let mut asked = self.closed_page_requests.subscribe();
         asked.wait_for(|asked| asked.contains(&after)).await.unwrap();
     }
 
     /// Counts those requests across all shards.
-    pub(crate) fn over_asked(&self, after: &str) -> usize {
+    pub(crate) fn closed_page_count(&self, after: &str) -> usize {
         let after = Some(id(after));
-        self.over_asked.borrow().iter().filter(|asked| **asked == after).count()
+        self.closed_page_requests
+            .borrow()
+            .iter()
+            .filter(|asked| **asked == after)
+            .count()
     }
 
     /// Number of commands received.
-    pub(crate) fn asked_count(&self) -> usize {
+    pub(crate) fn command_count(&self) -> usize {
         self.inner.lock().asked.len()
     }
 
@@ -230,8 +234,8 @@ impl Fake {
         self.map.send_replace(Arc::new(map::elsewhere(shards)));
     }
 
-    pub(crate) fn rumour(&self, node: Option<u64>) {
-        self.inner.lock().rumour = node;
+    pub(crate) fn report_leader(&self, node: Option<u64>) {
+        self.inner.lock().reported_leader = node;
     }
 
     pub(crate) fn mute(&self, node: u64) {
@@ -269,7 +273,7 @@ impl Fake {
         self.hall.retain(|_| false);
     }
 
-    pub(crate) fn asked(&self) -> Vec<u64> {
+    pub(crate) fn targets(&self) -> Vec<u64> {
         self.inner.lock().asked.iter().map(|(n, _)| *n).collect()
     }
 
@@ -381,12 +385,12 @@ impl Inner {
 
 #[async_trait]
 impl Shards for Fake {
-    fn settled(&self, _: ShardId, command: &Command) -> Option<Verdict> {
+    fn local_verdict(&self, _: ShardId, command: &Command) -> Option<Verdict> {
         let inner = self.inner.lock();
         inner.replica_here.then(|| inner.shard.settled(command))?
     }
 
-    fn drains(&self, _: ShardId) -> Option<u32> {
+    fn admission_credit(&self, _: ShardId) -> Option<u32> {
         self.inner.lock().drains
     }
 
@@ -426,10 +430,10 @@ impl Shards for Fake {
             Freshness::Linear => inner.leads(node)?,
             Freshness::AtLeast(least) => {
                 inner.reach(node)?;
-                inner.newest_asked = least.max(inner.newest_asked);
+                inner.max_version_read = least.max(inner.max_version_read);
             }
         }
-        if inner.unread.contains(auction) {
+        if inner.unreadable.contains(auction) {
             return Err(PortError::Unreachable(node.0));
         }
         if let (Freshness::AtLeast(least), Some(old)) = (fresh, inner.old.get(&(node.0, auction.clone())))
@@ -440,12 +444,12 @@ impl Shards for Fake {
         inner.shard.view(auction).ok_or(PortError::NotFound)
     }
 
-    async fn person(&self, node: NodeId, _: ShardId, person: &Id, wish: Wish) -> Result<Told, PortError> {
+    async fn account_command(&self, node: NodeId, _: ShardId, person: &Id, command: Wish) -> Result<Told, PortError> {
         self.inner.lock().leads(node)?;
-        Ok(self.accounts.ask(person, wish))
+        Ok(self.accounts.apply(person, command))
     }
 
-    fn listening(&self) -> Vec<Arc<Person>> {
+    fn push_subscribers(&self) -> Vec<Arc<Person>> {
         self.accounts.listening()
     }
 
@@ -453,7 +457,7 @@ impl Shards for Fake {
         self.inner.lock().orders.uncleared().collect()
     }
 
-    async fn deal(
+    async fn order_command(
         &self,
         node: NodeId,
         _: ShardId,
@@ -486,10 +490,12 @@ impl Shards for Fake {
             return Ok(self.goods.of(auction));
         };
         inner.leads(node)?;
-        Ok(self.goods.ask(ask, |auction| inner.shard.seller(auction, Door::Goods)))
+        Ok(self
+            .goods
+            .apply(ask, |auction| inner.shard.seller(auction, Door::Goods)))
     }
 
-    fn undone(&self) -> Vec<Job> {
+    fn pending_jobs(&self) -> Vec<Job> {
         let map = self.map.borrow().clone();
         let is_here = |job: &Job| map.replica_on(map.shard_of(job.auction.as_str()), self.me()).is_some();
         let mut jobs = self.goods.jobs(&Sought::Free, usize::MAX);
@@ -498,7 +504,7 @@ impl Shards for Fake {
     }
 
     async fn jobs(&self, node: NodeId, sought: &Sought, limit: usize) -> Result<Vec<Job>, PortError> {
-        self.goods.question(node.0, sought);
+        self.goods.record_query(node.0, sought);
         match self.inner.lock().leads(node) {
             Err(PortError::NotLeader { .. }) => Ok(Vec::new()),
             leads => leads.map(|()| self.goods.jobs(sought, limit)),
@@ -516,15 +522,16 @@ impl Shards for Fake {
             .collect())
     }
 
-    async fn over(
+    async fn closed_ids(
         &self,
         node: NodeId,
         shard: ShardId,
         after: Option<&AuctionId>,
         limit: usize,
     ) -> Result<Vec<AuctionId>, PortError> {
-        self.over_asked.send_modify(|asked| asked.push(after.cloned()));
-        let mut held = self.over_held.subscribe();
+        self.closed_page_requests
+            .send_modify(|asked| asked.push(after.cloned()));
+        let mut held = self.blocked_cursor.subscribe();
         let held = held.wait_for(|held| held.is_none() || held.as_ref() != after).await;
         held.map_err(|_| PortError::Unreachable(node.0))?;
         let inner = self.inner.lock();
@@ -592,13 +599,13 @@ impl Shards for Fake {
         })
     }
 
-    fn clock_news(&self) -> watch::Receiver<u64> {
+    fn clock_changes(&self) -> watch::Receiver<u64> {
         self.clock_news.subscribe()
     }
 
     fn leader(&self, _: ShardId) -> Option<NodeId> {
         let inner = self.inner.lock();
-        inner.rumour.map(NodeId).or(inner.hint())
+        inner.reported_leader.map(NodeId).or(inner.hint())
     }
 }
 
@@ -620,7 +627,7 @@ impl Chats for Fake {
             inner.leads(node)?;
             inner.chat_epoch
         };
-        Ok(self.hall.say(auction, epoch, line, &Rules::default())?)
+        Ok(self.hall.post(auction, epoch, line, &Rules::default())?)
     }
 
     async fn follow(
@@ -655,27 +662,27 @@ impl Admin for Fake {
         Ok(serde_json::json!({"change": format!("{:?}", ask.change), "newest": ask.newest}))
     }
 
-    async fn image(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<AdminImage, serde_json::Value> {
+    async fn image(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, serde_json::Value> {
         if shard != ShardId(3) {
             return Err(serde_json::json!({"refused": {"code": "not_leader"}}));
         }
-        Ok(AdminImage {
+        Ok(ShardBackup {
             head: serde_json::json!({"shard": 3, "who": who}),
             body: (!dry_run).then(|| bytes::Bytes::from_static(b"all of it")),
         })
     }
 
     /// Echoes the request, and rejects it without `force`.
-    fn found(&self, ask: AdminFounding) -> BoxStream<'static, AdminStep> {
+    fn restore(&self, ask: RestoreRequest) -> BoxStream<'static, AdminStep> {
         let image = ask
             .image
             .as_ref()
             .map(|image| String::from_utf8_lossy(image).into_owned());
-        let told = serde_json::json!({
+        let response = serde_json::json!({
             "shard": ask.shard.0, "who": ask.who, "why": ask.force, "dry_run": ask.dry_run, "image": image,
         });
         let last = match ask.force {
-            Some(_) => AdminStep::Done(told),
+            Some(_) => AdminStep::Done(response),
             None => AdminStep::Refused(serde_json::json!({"refused": {"code": "gives_up"}})),
         };
         let first = AdminStep::Progress(serde_json::json!({"step": "weighed"}));

@@ -1,6 +1,6 @@
 //! A handle has one owner, even after an interrupted claim.
 
-use crate::kit::{Guest, Kit};
+use crate::harness::{TestEdge, TestUser};
 use auction::{
     Id,
     people::{Link, Wish},
@@ -8,22 +8,22 @@ use auction::{
 use reqwest::Method;
 use serde_json::{Value, json};
 
-async fn take(kit: &Kit, who: &Guest, handle: Value) -> (u16, Value) {
+async fn take(kit: &TestEdge, who: &TestUser, handle: Value) -> (u16, Value) {
     let body = json!({ "handle": handle });
-    let (status, told) = kit.call(Method::PUT, "/api/v1/me/handle", Some(who), body).await;
+    let (status, response) = kit.call(Method::PUT, "/api/v1/me/handle", Some(who), body).await;
     (
         status.as_u16(),
-        told[if status.is_success() { "handle" } else { "code" }].clone(),
+        response[if status.is_success() { "handle" } else { "code" }].clone(),
     )
 }
 
-async fn owner(kit: &Kit, handle: &str) -> Value {
+async fn owner(kit: &TestEdge, handle: &str) -> Value {
     kit.get(&format!("/api/v1/handles/{handle}")).await.1["id"].clone()
 }
 
 #[tokio::test]
-async fn a_handle_is_one_persons() {
-    let kit = Kit::new().await;
+async fn a_handle_has_one_owner() {
+    let kit = TestEdge::new().await;
     let (ann, eve) = (kit.member("ann"), kit.member("eve"));
     for wrong in ["An", "ann!", "1ann", "a-b-c", "a23456789012345678901", ""] {
         assert_eq!(
@@ -52,15 +52,15 @@ async fn a_handle_is_one_persons() {
 }
 
 #[tokio::test]
-async fn half_a_claim_of_long_ago_keeps_nobody_out() {
-    let kit = Kit::new().await;
+async fn an_old_unfinished_claim_does_not_block_a_handle() {
+    let kit = TestEdge::new().await;
     let (ann, eve) = (kit.member("ann"), kit.member("eve"));
     let place = Id::parse("h-teapot").unwrap();
     let lead = Link::Lead {
         to: Id::parse(&ann.id),
         from: None,
     };
-    kit.fake.accounts.ask(&place, Wish::Link(lead)).unwrap();
+    kit.fake.accounts.apply(&place, Wish::Link(lead)).unwrap();
     assert_eq!(
         owner(&kit, "teapot").await,
         Value::Null,

@@ -1,6 +1,6 @@
 //! The success path and the authorization of each HTTP endpoint.
 
-use crate::kit::{Kit, answer, item, options};
+use crate::harness::{TestEdge, item, options, send_json};
 use auction::Rights;
 use reqwest::Method;
 use router::Options;
@@ -10,7 +10,7 @@ use testkit::timing;
 
 #[tokio::test]
 async fn an_auction_from_draft_to_sold() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.draft(&seller, "tea").await;
     let path = |verb: &str| format!("/api/v1/auctions/tea/{verb}");
@@ -73,7 +73,7 @@ async fn an_auction_from_draft_to_sold() {
 
 #[tokio::test]
 async fn an_export_is_the_auction_and_each_event_of_it() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.live(&seller, "tea").await;
     for n in 0..600u64 {
@@ -116,8 +116,8 @@ async fn an_export_is_the_auction_and_each_event_of_it() {
 }
 
 #[tokio::test]
-async fn a_key_names_one_auction_however_often_it_is_sent() {
-    let kit = Kit::new().await;
+async fn create_is_idempotent_per_key() {
+    let kit = TestEdge::new().await;
     let seller = kit.guest("seller").await;
     let mut body = item("x");
     body.as_object_mut().unwrap().remove("id");
@@ -130,7 +130,7 @@ async fn a_key_names_one_auction_however_often_it_is_sent() {
         if let Some(key) = key {
             request = request.header("idempotency-key", key);
         }
-        answer(request)
+        send_json(request)
     };
     let (first, second, other, none) = (
         create(Some("k")).await,
@@ -154,7 +154,7 @@ fn ids(body: &Value) -> Vec<String> {
 
 #[tokio::test]
 async fn lists_come_in_pages_and_keep_drafts_to_their_seller() {
-    let kit = Kit::with(Options {
+    let kit = TestEdge::with(Options {
         list_cache_ms: 0,
         ..options()
     })
@@ -198,8 +198,8 @@ async fn lists_come_in_pages_and_keep_drafts_to_their_seller() {
 
 /// Closed auctions are paged by id, and a full page reports whether more follow.
 #[tokio::test]
-async fn what_is_over_is_listed_a_page_at_a_time() {
-    let kit = Kit::with(Options {
+async fn closed_auctions_are_paged() {
+    let kit = TestEdge::with(Options {
         list_cache_ms: 0,
         ..options()
     })
@@ -217,7 +217,7 @@ async fn what_is_over_is_listed_a_page_at_a_time() {
             },
         );
     }
-    for (wish, pages) in [
+    for (params, pages) in [
         ("limit=2", vec!["live1 live0", "live2 live3", "live4"]),
         ("limit=5", vec!["live1 live0 live2 live3 live4"]),
         ("limit=1", vec!["live1", "live0", "live2", "live3", "live4"]),
@@ -227,12 +227,12 @@ async fn what_is_over_is_listed_a_page_at_a_time() {
     ] {
         let (mut seen, mut cursor) = (Vec::new(), String::new());
         loop {
-            let (_, page) = kit.get(&format!("/api/v1/auctions?{wish}{cursor}")).await;
+            let (_, page) = kit.get(&format!("/api/v1/auctions?{params}{cursor}")).await;
             seen.push(ids(&page).join(" "));
             let Some(next) = page["next"].as_str() else { break };
             cursor = format!("&cursor={next}");
         }
-        assert_eq!(seen, pages, "{wish}");
+        assert_eq!(seen, pages, "{params}");
     }
     let (_, page) = kit
         .get(&format!("/api/v1/auctions?state=closed&seller={}", seller.id))
@@ -245,7 +245,7 @@ async fn what_is_over_is_listed_a_page_at_a_time() {
 }
 
 /// Creates and cancels the auctions over0, over1 and so on.
-async fn over(kit: &Kit, many: usize) {
+async fn over(kit: &TestEdge, many: usize) {
     let seller = kit.guest("seller").await;
     for n in 0..many {
         let id = format!("over{n}");
@@ -257,8 +257,8 @@ async fn over(kit: &Kit, many: usize) {
 
 /// A page omits an unreadable auction and names its shard, and later pages still follow.
 #[tokio::test]
-async fn a_list_goes_on_after_what_could_not_be_read() {
-    let kit = Kit::with(Options {
+async fn paging_continues_past_an_unreadable_auction() {
+    let kit = TestEdge::with(Options {
         list_cache_ms: 0,
         ..options()
     })
@@ -275,11 +275,11 @@ async fn a_list_goes_on_after_what_could_not_be_read() {
         (Some("over3"), 5, vec!["over0 over1 over2 over4 ?"]),
     ];
     for (unread, limit, pages) in table {
-        kit.fake.unread(unread);
+        kit.fake.make_unreadable(unread);
         let (mut seen, mut cursor) = (Vec::new(), String::new());
         loop {
-            let wish = format!("state=closed&limit={limit}{cursor}");
-            let (_, page) = kit.get(&format!("/api/v1/auctions?{wish}")).await;
+            let params = format!("state=closed&limit={limit}{cursor}");
+            let (_, page) = kit.get(&format!("/api/v1/auctions?{params}")).await;
             let mut words = ids(&page);
             words.extend(page["missing"].is_array().then(|| "?".into()));
             seen.push(words.join(" "));
@@ -294,7 +294,7 @@ async fn a_list_goes_on_after_what_could_not_be_read() {
 #[tokio::test]
 async fn a_page_that_is_slow_holds_up_no_other() {
     let hour = 3_600_000;
-    let kit = Kit::with(Options {
+    let kit = TestEdge::with(Options {
         list_cache_ms: hour,
         ask_ms: hour,
         request_ms: hour,
@@ -308,34 +308,34 @@ async fn a_page_that_is_slow_holds_up_no_other() {
         page["next"].as_str().unwrap().to_owned()
     };
     let (after0, after1) = (next(1).await, next(2).await);
-    kit.fake.hold_over(Some("over0"));
+    kit.fake.block_closed_page(Some("over0"));
     let slow = kit.url(&format!("{path}&limit=1&cursor={after0}"));
     let slow: Vec<_> = (0..8)
-        .map(|_| tokio::spawn(answer(kit.http.get(slow.clone()))))
+        .map(|_| tokio::spawn(send_json(kit.http.get(slow.clone()))))
         .collect();
-    kit.fake.over_is_asked("over0").await;
+    kit.fake.wait_closed_page("over0").await;
     // A different cursor, then a cached page.
-    for (wish, want) in [
+    for (params, want) in [
         (format!("limit=1&cursor={after1}"), "over2"),
         ("limit=1".into(), "over0"),
     ] {
-        let asked = format!("{path}&{wish}");
+        let asked = format!("{path}&{params}");
         let got = tokio::time::timeout(timing::limit(Duration::from_secs(20)), kit.get(&asked)).await;
-        assert_eq!(ids(&got.expect("an answer in time").1), [want], "{wish}");
+        assert_eq!(ids(&got.expect("an answer in time").1), [want], "{params}");
     }
-    kit.fake.hold_over(None);
+    kit.fake.block_closed_page(None);
     for page in slow {
         assert_eq!(ids(&page.await.unwrap().1), ["over1"]);
     }
-    assert_eq!(kit.fake.over_asked("over0"), 2, "each shard once, for all eight");
+    assert_eq!(kit.fake.closed_page_count("over0"), 2, "each shard once, for all eight");
 }
 
 #[tokio::test]
 async fn chat_is_read_over_http_too() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.live(&seller, "tea").await;
-    let mut ws = kit.signed(&bidder).await;
+    let mut ws = kit.authed_socket(&bidder).await;
     ws.join("tea").await;
     for n in 0..3 {
         ws.send(json!({"t": "chat", "a": "tea", "id": format!("c{n}"), "text": format!("hi {n}")}))
@@ -358,7 +358,7 @@ async fn chat_is_read_over_http_too() {
 
 #[tokio::test]
 async fn video_is_published_by_the_seller_and_watched_while_open() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     let (seller, viewer) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.live(&seller, "live").await;
     kit.draft(&seller, "draft").await;
@@ -407,12 +407,12 @@ async fn video_is_published_by_the_seller_and_watched_while_open() {
         if let Some(who) = who {
             request = request.bearer_auth(&who.token);
         }
-        let (got, body) = answer(request).await;
+        let (got, body) = send_json(request).await;
         let got_code = body["code"].as_str().unwrap_or_default();
         assert_eq!((got.as_u16(), got_code), (status, code), "{path} {kind}: {body}");
     }
     let call = |method: Method, path: &str, kind: &str| {
-        answer(
+        send_json(
             kit.http
                 .request(method, kit.url(path))
                 .header("content-type", kind)
@@ -429,8 +429,8 @@ async fn video_is_published_by_the_seller_and_watched_while_open() {
 }
 
 #[tokio::test]
-async fn a_viewer_chooses_among_the_sizes_of_a_picture() {
-    let kit = Kit::new().await;
+async fn a_viewer_selects_a_simulcast_layer() {
+    let kit = TestEdge::new().await;
     for (session, body, status) in [
         ("view-best", json!({}), 204),
         ("view-rows", json!({"rows": 360}), 204),
@@ -448,7 +448,7 @@ async fn a_viewer_chooses_among_the_sizes_of_a_picture() {
 
 #[tokio::test]
 async fn the_cluster_is_for_operators_outside_a_demo() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     let guest = kit.guest("bidder").await;
     let operator = kit
         .edge
@@ -461,7 +461,7 @@ async fn the_cluster_is_for_operators_outside_a_demo() {
         if let Some(token) = token {
             request = request.bearer_auth(token);
         }
-        answer(request).await.0.as_u16()
+        send_json(request).await.0.as_u16()
     };
     assert_eq!(
         (
@@ -471,15 +471,16 @@ async fn the_cluster_is_for_operators_outside_a_demo() {
         ),
         (401, 403, 200)
     );
-    let stop = |kit: &Kit, node: &str| answer(kit.http.post(kit.url(&format!("/api/v1/admin/nodes/{node}/stop"))));
+    let stop =
+        |kit: &TestEdge, node: &str| send_json(kit.http.post(kit.url(&format!("/api/v1/admin/nodes/{node}/stop"))));
     assert_eq!(stop(&kit, "2").await.0, 403);
     assert!(kit.fake.stopped().is_empty());
-    let demo = Kit::with(Options {
+    let demo = TestEdge::with(Options {
         demo: true,
         ..options()
     })
     .await;
-    assert_eq!(answer(demo.http.get(demo.url("/api/v1/cluster"))).await.0, 200);
+    assert_eq!(send_json(demo.http.get(demo.url("/api/v1/cluster"))).await.0, 200);
     let statuses = (
         stop(&demo, "2").await.0.as_u16(),
         stop(&demo, "9").await.0.as_u16(),
@@ -489,8 +490,8 @@ async fn the_cluster_is_for_operators_outside_a_demo() {
 }
 
 #[tokio::test]
-async fn every_answer_carries_the_headers_that_keep_a_page_safe() {
-    let kit = Kit::new().await;
+async fn every_response_has_security_headers() {
+    let kit = TestEdge::new().await;
     for path in ["/", "/room/tea", "/api/v1/auctions", "/api/v1/none", "/nothing.js"] {
         let response = kit.http.get(kit.url(path)).send().await.unwrap();
         let header = |name: &str| {
@@ -520,7 +521,7 @@ async fn every_answer_carries_the_headers_that_keep_a_page_safe() {
 
 #[tokio::test]
 async fn paths_of_the_page_get_the_page_and_paths_of_the_api_get_problems() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     // method | path | status | code
     let table = [
         (Method::GET, "/", 200, ""),
@@ -534,7 +535,7 @@ async fn paths_of_the_page_get_the_page_and_paths_of_the_api_get_problems() {
         (Method::GET, "/api/v1/openapi.json", 200, ""),
     ];
     for (method, path, status, code) in table {
-        let (got, body) = answer(kit.http.request(method.clone(), kit.url(path))).await;
+        let (got, body) = send_json(kit.http.request(method.clone(), kit.url(path))).await;
         assert_eq!(
             (got.as_u16(), body["code"].as_str().unwrap_or_default()),
             (status, code),
@@ -556,7 +557,7 @@ async fn paths_of_the_page_get_the_page_and_paths_of_the_api_get_problems() {
 }
 
 #[test]
-fn the_description_names_every_route() {
+fn openapi_lists_every_route() {
     let api: Value = serde_json::from_str(&router::openapi()).unwrap();
     let paths: Vec<_> = api["paths"].as_object().unwrap().keys().map(String::as_str).collect();
     for path in [
@@ -591,8 +592,8 @@ fn the_description_names_every_route() {
 }
 
 #[tokio::test]
-async fn this_machine_has_no_limits_and_whoever_it_hands_on_has() {
-    let kit = Kit::with(Options {
+async fn loopback_is_unlimited_but_forwarded_clients_are_not() {
+    let kit = TestEdge::with(Options {
         guests_per_min: 1,
         ..options()
     })
@@ -614,7 +615,7 @@ async fn limits_answer_429_with_a_time_to_wait() {
         loopback_unlimited: false,
         ..options()
     };
-    let kit = Kit::with(limited).await;
+    let kit = TestEdge::with(limited).await;
     let bidder = kit.guest("bidder").await;
     let (status, body) = kit.call(Method::POST, "/api/v1/auth/guest", None, json!({})).await;
     assert_eq!((status.as_u16(), &body["code"]), (429, &json!("rate")));
@@ -642,9 +643,9 @@ async fn limits_answer_429_with_a_time_to_wait() {
 }
 
 #[tokio::test]
-async fn a_client_that_dribbles_its_request_is_let_go() {
+async fn a_slow_request_times_out() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    let kit = Kit::with(Options {
+    let kit = TestEdge::with(Options {
         head_ms: timing::window_ms(50),
         request_ms: timing::window_ms(100),
         ..options()
@@ -679,8 +680,8 @@ async fn a_client_that_dribbles_its_request_is_let_go() {
 }
 
 #[tokio::test]
-async fn a_full_edge_turns_away_and_takes_again() {
-    let kit = Kit::with(Options {
+async fn a_full_edge_rejects_sockets_until_one_closes() {
+    let kit = TestEdge::with(Options {
         sockets_max: 1,
         ..options()
     })

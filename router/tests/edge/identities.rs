@@ -1,6 +1,6 @@
 //! Unlinking an identity cannot be used to evade a ban or a restriction.
 
-use crate::kit::Kit;
+use crate::harness::TestEdge;
 use auction::{
     Id, Rights,
     people::{Link, Wish},
@@ -9,18 +9,18 @@ use reqwest::Method;
 use serde_json::json;
 
 #[tokio::test]
-async fn an_identity_stays_with_whom_something_was_taken_from() {
+async fn a_restricted_account_cannot_unlink_an_identity() {
     let grant = |rights| Wish::Grant { rights };
     let bidder = Rights::BIDDER;
     let reason = Some("shill bids".to_owned());
     // operator's action | status of the unlink request
-    for (word, status) in [
+    for (action, status) in [
         (Wish::Look, 200),
         (grant(bidder.and(Rights::SELLER)), 200),
         (grant(bidder), 403),
         (Wish::Block { reason }, 403),
     ] {
-        let kit = Kit::new().await;
+        let kit = TestEdge::new().await;
         let ann = kit.member("ann");
         let [id, other] = ["m-ann", "m-ann2"].map(|id| Id::parse(id).unwrap());
         let (to, from) = (Some(id.clone()), None);
@@ -29,21 +29,21 @@ async fn an_identity_stays_with_whom_something_was_taken_from() {
             issuer: "https://other.example".into(),
             subject: "ann2".into(),
         };
-        for (who, wish) in [
+        for (who, command) in [
             (&other, Wish::Link(Link::Lead { to, from })),
             (&id, Wish::Link(add)),
-            (&id, word.clone()),
+            (&id, action.clone()),
         ] {
-            kit.fake.accounts.ask(who, wish).unwrap();
+            kit.fake.accounts.apply(who, command).unwrap();
         }
         let path = "/api/v1/me/identities/m-ann2";
-        let (got, told) = kit.call(Method::DELETE, path, Some(&ann), json!({})).await;
-        assert_eq!(got.as_u16(), status, "{word:?}: {told}");
+        let (got, response) = kit.call(Method::DELETE, path, Some(&ann), json!({})).await;
+        assert_eq!(got.as_u16(), status, "{action:?}: {response}");
         // Deleting the account does not evade it either.
-        let (got, told) = kit.call(Method::DELETE, "/api/v1/me", Some(&ann), json!({})).await;
-        assert_eq!(got.as_u16(), 204, "{word:?}: {told}");
-        let other = kit.fake.accounts.ask(&other, Wish::Look);
+        let (got, response) = kit.call(Method::DELETE, "/api/v1/me", Some(&ann), json!({})).await;
+        assert_eq!(got.as_u16(), 204, "{action:?}: {response}");
+        let other = kit.fake.accounts.apply(&other, Wish::Look);
         let leads_to_her = other.is_ok_and(|other| other.leads == Some(id));
-        assert_eq!(leads_to_her, status == 403, "{word:?}");
+        assert_eq!(leads_to_her, status == 403, "{action:?}");
     }
 }

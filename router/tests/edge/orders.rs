@@ -1,12 +1,12 @@
 //! Orders with failing or slow payment providers: no payment, payout or sale happens twice.
 
-use crate::kit::{Guest, Kit, options};
+use crate::harness::{TestEdge, TestUser, options};
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use reqwest::Method;
 use router::{
     Options,
-    payments::{Owed, Payments, Unpaid},
+    payments::{AuthorizeRequest, PaymentError, Payments},
     ports::Shards,
 };
 use serde_json::{Value, json};
@@ -26,47 +26,47 @@ use tokio::sync::Notify;
 enum Money {
     Held,
     PaidOut,
-    GivenBack,
+    Refunded,
 }
 
 /// A provider that fails the first attempt of each operation.
 #[derive(Default)]
-struct Moody {
+struct FlakyProvider {
     /// Whether the failed attempt still takes effect.
-    does: bool,
+    takes_effect: bool,
     /// While set, every call fails without effect.
-    is_away: AtomicBool,
+    is_down: AtomicBool,
     asked: Mutex<BTreeSet<String>>,
     holds: Mutex<BTreeMap<String, Money>>,
 }
 
-impl Moody {
-    fn take(&self, hold: &str, from: Option<Money>, to: Money) -> Result<(), Unpaid> {
-        if self.is_away.load(Relaxed) {
-            return Err(Unpaid::Unavailable);
+impl FlakyProvider {
+    fn take(&self, hold: &str, from: Option<Money>, to: Money) -> Result<(), PaymentError> {
+        if self.is_down.load(Relaxed) {
+            return Err(PaymentError::Unavailable);
         }
         let first = self.asked.lock().insert(format!("{hold} {to:?}"));
-        if self.does || !first {
+        if self.takes_effect || !first {
             let before = self.holds.lock().insert(hold.into(), to);
             assert!(before == from || before == Some(to), "{hold}: {before:?}, then {to:?}");
         }
-        if first { Err(Unpaid::Unavailable) } else { Ok(()) }
+        if first { Err(PaymentError::Unavailable) } else { Ok(()) }
     }
 }
 
 #[async_trait]
-impl Payments for Moody {
-    async fn hold(&self, owed: &Owed<'_>) -> Result<String, Unpaid> {
+impl Payments for FlakyProvider {
+    async fn hold(&self, owed: &AuthorizeRequest<'_>) -> Result<String, PaymentError> {
         let hold = format!("{} {} {}", owed.key, owed.buyer, owed.amount);
         self.take(&hold, None, Money::Held).map(|()| hold)
     }
-    async fn settle(&self, hold: &str) -> Result<(), Unpaid> {
+    async fn settle(&self, hold: &str) -> Result<(), PaymentError> {
         self.take(hold, Some(Money::Held), Money::PaidOut)
     }
-    async fn release(&self, hold: &str) -> Result<(), Unpaid> {
-        self.take(hold, Some(Money::Held), Money::GivenBack)
+    async fn release(&self, hold: &str) -> Result<(), PaymentError> {
+        self.take(hold, Some(Money::Held), Money::Refunded)
     }
-    async fn void(&self, key: &str) -> Result<(), Unpaid> {
+    async fn void(&self, key: &str) -> Result<(), PaymentError> {
         let prefix = format!("{key} ");
         let held = self.holds.lock().keys().find(|hold| hold.starts_with(&prefix)).cloned();
         match held {
@@ -77,20 +77,20 @@ impl Payments for Moody {
 }
 
 /// Advances the order of `lot`. Returns the status, and the stage or error code.
-async fn step(kit: &Kit, who: &Guest, wanted: Value) -> (u16, Value) {
+async fn step(kit: &TestEdge, who: &TestUser, wanted: Value) -> (u16, Value) {
     let path = "/api/v1/auctions/lot/order";
     let (status, order) = kit.call(Method::POST, path, Some(who), wanted).await;
-    let told = order.get("stage").or(order.get("code")).cloned();
-    (status.as_u16(), told.unwrap())
+    let response = order.get("stage").or(order.get("code")).cloned();
+    (status.as_u16(), response.unwrap())
 }
 
 /// A sold auction with its seller, the runner-up and the winner.
-async fn sold(does: bool, options: Options) -> (Arc<Moody>, Kit, [Guest; 3]) {
-    let provider = Arc::new(Moody {
-        does,
-        ..Moody::default()
+async fn sold(takes_effect: bool, options: Options) -> (Arc<FlakyProvider>, TestEdge, [TestUser; 3]) {
+    let provider = Arc::new(FlakyProvider {
+        takes_effect,
+        ..FlakyProvider::default()
     });
-    let kit = Kit::paying(options, provider.clone()).await;
+    let kit = TestEdge::with_payments(options, provider.clone()).await;
     let (seller, ann, bob) = (
         kit.guest("seller").await,
         kit.guest("bidder").await,
@@ -104,9 +104,9 @@ async fn sold(does: bool, options: Options) -> (Arc<Moody>, Kit, [Guest; 3]) {
     (provider, kit, [seller, ann, bob])
 }
 
-async fn check(does: bool) {
-    let (provider, kit, [seller, ann, bob]) = sold(does, options()).await;
-    for (who, asked, status, told) in [
+async fn check(takes_effect: bool) {
+    let (provider, kit, [seller, ann, bob]) = sold(takes_effect, options()).await;
+    for (who, asked, status, response) in [
         (&bob, "pay", 503, "unavailable"),
         (&bob, "pay", 200, "held"),
         // The refund is still pending at the next offer, which completes it first.
@@ -119,30 +119,30 @@ async fn check(does: bool) {
         (&seller, "settle", 200, "settled"),
     ] {
         let answer = step(&kit, who, json!({ "step": asked })).await;
-        assert_eq!(answer, (status, json!(told)), "{asked}, does: {does}");
+        assert_eq!(answer, (status, json!(response)), "{asked}, does: {takes_effect}");
     }
     let holds = provider.holds.lock().clone();
     let expect = [
-        (format!("lot.1 {} 1100", bob.id), Money::GivenBack),
+        (format!("lot.1 {} 1100", bob.id), Money::Refunded),
         (format!("lot.2 {} 1000", ann.id), Money::PaidOut),
     ];
-    assert_eq!(holds, expect.into(), "does: {does}");
+    assert_eq!(holds, expect.into(), "does: {takes_effect}");
 }
 
 #[tokio::test]
-async fn nobody_pays_twice_where_a_provider_does_it_and_its_answer_is_lost() {
+async fn a_lost_provider_response_causes_no_double_payment() {
     check(true).await;
 }
 
 #[tokio::test]
-async fn nobody_is_forgotten_where_a_provider_does_nothing_at_first() {
+async fn a_failed_provider_call_succeeds_on_retry() {
     check(false).await;
 }
 
 #[tokio::test]
-async fn money_goes_back_of_which_no_order_heard() {
+async fn an_unrecorded_hold_is_released() {
     let (provider, kit, [seller, ann, bob]) = sold(true, options()).await;
-    for (who, asked, status, told) in [
+    for (who, asked, status, response) in [
         // The hold exists, but the edge never learns of it.
         (&bob, "pay", 503, "unavailable"),
         (&bob, "decline", 503, "unavailable"),
@@ -152,9 +152,9 @@ async fn money_goes_back_of_which_no_order_heard() {
         (&seller, "offer", 409, "wrong_phase"),
     ] {
         let answer = step(&kit, who, json!({ "step": asked })).await;
-        assert_eq!(answer, (status, json!(told)), "{asked}");
+        assert_eq!(answer, (status, json!(response)), "{asked}");
     }
-    let expect = [(format!("lot.1 {} 1100", bob.id), Money::GivenBack)];
+    let expect = [(format!("lot.1 {} 1100", bob.id), Money::Refunded)];
     assert_eq!(*provider.holds.lock(), expect.into());
 }
 
@@ -170,8 +170,8 @@ async fn until(what: &str, is: impl Fn() -> bool) {
 }
 
 #[tokio::test]
-async fn money_moves_when_the_provider_is_back_though_nobody_asks_again() {
-    for (asked, money) in [("settle", Money::PaidOut), ("release", Money::GivenBack)] {
+async fn settlement_retries_in_the_background() {
+    for (asked, money) in [("settle", Money::PaidOut), ("release", Money::Refunded)] {
         let often = Options {
             clearing_ms: 10,
             ..options()
@@ -180,12 +180,12 @@ async fn money_moves_when_the_provider_is_back_though_nobody_asks_again() {
         for status in [503, 200] {
             assert_eq!(step(&kit, &bob, json!({"step": "pay"})).await.0, status);
         }
-        provider.is_away.store(true, Relaxed);
+        provider.is_down.store(true, Relaxed);
         assert_eq!(step(&kit, &seller, json!({ "step": asked })).await.0, 503);
-        let is_told = || kit.edge.ails().concat().contains("payment provider: 1");
-        until("operators are told", is_told).await;
-        provider.is_away.store(false, Relaxed);
-        until("it is cleared", || kit.fake.uncleared().is_empty() && !is_told()).await;
+        let is_warned = || kit.edge.warnings().concat().contains("payment provider: 1");
+        until("operators are told", is_warned).await;
+        provider.is_down.store(false, Relaxed);
+        until("it is cleared", || kit.fake.uncleared().is_empty() && !is_warned()).await;
         let expect = [(format!("lot.1 {} 1100", bob.id), money)];
         assert_eq!(*provider.holds.lock(), expect.into());
     }
@@ -193,35 +193,35 @@ async fn money_moves_when_the_provider_is_back_though_nobody_asks_again() {
 
 /// A provider that authorizes when the test allows it, and records releases.
 #[derive(Default)]
-struct Slow {
+struct GatedProvider {
     asked: Notify,
     go: Notify,
-    given_back: Mutex<Vec<String>>,
+    released: Mutex<Vec<String>>,
 }
 
 #[async_trait]
-impl Payments for Slow {
-    async fn hold(&self, owed: &Owed<'_>) -> Result<String, Unpaid> {
+impl Payments for GatedProvider {
+    async fn hold(&self, owed: &AuthorizeRequest<'_>) -> Result<String, PaymentError> {
         self.asked.notify_one();
         self.go.notified().await;
         Ok(owed.key.into())
     }
-    async fn settle(&self, _hold: &str) -> Result<(), Unpaid> {
+    async fn settle(&self, _hold: &str) -> Result<(), PaymentError> {
         Ok(())
     }
-    async fn release(&self, hold: &str) -> Result<(), Unpaid> {
-        self.given_back.lock().push(hold.into());
+    async fn release(&self, hold: &str) -> Result<(), PaymentError> {
+        self.released.lock().push(hold.into());
         Ok(())
     }
-    async fn void(&self, _key: &str) -> Result<(), Unpaid> {
+    async fn void(&self, _key: &str) -> Result<(), PaymentError> {
         Ok(())
     }
 }
 
 /// The only bidder pays after the deadline, racing with the seller's `end`.
 async fn late(ends_first: bool) {
-    let provider = Arc::new(Slow::default());
-    let kit = Kit::paying(options(), provider.clone()).await;
+    let provider = Arc::new(GatedProvider::default());
+    let kit = TestEdge::with_payments(options(), provider.clone()).await;
     let (seller, ann) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.live(&seller, "lot").await;
     assert_eq!(kit.bid("lot", &ann, "k", 1_000).await.0, 200);
@@ -243,17 +243,17 @@ async fn late(ends_first: bool) {
         };
         assert_eq!(tokio::join!(pays, ends), (refused, (200, json!("free"))));
         assert_eq!(end().await, (200, json!("free")), "its answer may have been lost");
-        assert_eq!(*provider.given_back.lock(), ["lot.1"]);
+        assert_eq!(*provider.released.lock(), ["lot.1"]);
     } else {
         provider.go.notify_one();
         assert_eq!(pays.await, (200, json!("held")));
         assert_eq!(end().await, refused, "it is paid");
-        assert!(provider.given_back.lock().is_empty());
+        assert!(provider.released.lock().is_empty());
     }
 }
 
 #[tokio::test]
-async fn who_pays_late_has_the_item_or_their_money() {
+async fn a_late_payment_is_accepted_or_released() {
     late(true).await;
     late(false).await;
 }

@@ -1,6 +1,6 @@
 //! Publishing from an encoder: stream keys and ICE restarts.
 
-use crate::kit::{Guest, Kit, answer};
+use crate::harness::{TestEdge, TestUser, send_json};
 use auction::{
     Id, Rights,
     people::{USUAL, Wish},
@@ -8,7 +8,7 @@ use auction::{
 use reqwest::Method;
 use serde_json::json;
 
-async fn key(kit: &Kit, who: Option<&Guest>, auction: &str) -> (u16, serde_json::Value) {
+async fn key(kit: &TestEdge, who: Option<&TestUser>, auction: &str) -> (u16, serde_json::Value) {
     let path = format!("/api/v1/auctions/{auction}/stream-key");
     let (status, body) = kit.call(Method::POST, &path, who, json!({})).await;
     (status.as_u16(), body)
@@ -16,7 +16,7 @@ async fn key(kit: &Kit, who: Option<&Guest>, auction: &str) -> (u16, serde_json:
 
 #[tokio::test]
 async fn a_stream_key_is_for_the_seller_of_the_auction() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     let (seller, other, bidder) = (
         kit.guest("seller").await,
         kit.guest("seller").await,
@@ -47,7 +47,7 @@ async fn a_stream_key_is_for_the_seller_of_the_auction() {
 
 #[tokio::test]
 async fn a_stream_key_opens_one_auctions_stream_and_nothing_else() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     let seller = kit.guest("seller").await;
     kit.live(&seller, "tea").await;
     kit.live(&seller, "cup").await;
@@ -95,7 +95,7 @@ async fn a_stream_key_opens_one_auctions_stream_and_nothing_else() {
     for (method, path, kind, text, status, code) in table {
         let request = kit.http.request(method.clone(), kit.url(path)).bearer_auth(token);
         let request = request.header("content-type", kind).header("if-match", "*");
-        let (got, body) = answer(request.body(text)).await;
+        let (got, body) = send_json(request.body(text)).await;
         let got_code = body["code"].as_str().unwrap_or_default();
         assert_eq!((got.as_u16(), got_code), (status, code), "{method} {path}: {body}");
     }
@@ -105,11 +105,11 @@ async fn a_stream_key_opens_one_auctions_stream_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn who_may_no_longer_sell_goes_on_air_no_more() {
-    let kit = Kit::new().await;
+async fn a_banned_or_demoted_seller_cannot_publish() {
+    let kit = TestEdge::new().await;
     let id = Id::parse(&kit.member("sue").id).unwrap();
     let (token, _) = kit.edge.tokens().mint(&id, "sue", USUAL).unwrap();
-    let sue = Guest {
+    let sue = TestUser {
         token,
         id: (&id).into(),
     };
@@ -119,24 +119,24 @@ async fn who_may_no_longer_sell_goes_on_air_no_more() {
     let grant = |rights| Wish::Grant { rights };
     let reason = Some("shill bids".to_owned());
     // operator's action | status, code
-    for (word, status, code) in [
+    for (action, status, code) in [
         (grant(USUAL), 201, ""),
         (grant(Rights::BIDDER), 403, "auth"),
         (grant(USUAL), 201, ""),
         (Wish::Block { reason }, 403, "blocked"),
     ] {
-        kit.fake.accounts.ask(&id, word.clone()).unwrap();
+        kit.fake.accounts.apply(&id, action.clone()).unwrap();
         let offer = kit.http.post(kit.url("/whip/tea")).bearer_auth(token);
         let offer = offer.header("content-type", "application/sdp").body("v=0");
-        let (got, body) = answer(offer).await;
+        let (got, body) = send_json(offer).await;
         let got_code = body["code"].as_str().unwrap_or_default();
-        assert_eq!((got.as_u16(), got_code), (status, code), "{word:?}: {body}");
+        assert_eq!((got.as_u16(), got_code), (status, code), "{action:?}: {body}");
     }
 }
 
 #[tokio::test]
-async fn a_patch_says_which_ice_session_it_is_for() {
-    let kit = Kit::new().await;
+async fn a_patch_must_match_the_current_ice_session() {
+    let kit = TestEdge::new().await;
     let seller = kit.guest("seller").await;
     kit.live(&seller, "tea").await;
     for path in ["/whip/tea", "/whep/tea"] {

@@ -2,7 +2,7 @@
 
 use crate::{
     accounts::sign_in,
-    kit::{Guest, Kit, options},
+    harness::{TestEdge, TestUser, options},
 };
 use auction::{
     Action, Id,
@@ -26,14 +26,14 @@ use web_push_native::{
     p256::{SecretKey, elliptic_curve::sec1::ToEncodedPoint},
 };
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 const AUTH: [u8; 16] = [7; 16];
 
 type Posted = (HeaderMap, Bytes);
 
 /// A push service that accepts `/ann` and returns 404 for other endpoints.
 async fn service() -> (String, mpsc::UnboundedReceiver<Posted>) {
-    let (posted, heard) = mpsc::unbounded_channel();
+    let (posted, received) = mpsc::unbounded_channel();
     let take = |State(posted): State<mpsc::UnboundedSender<Posted>>, headers: HeaderMap, body: Bytes| async move {
         posted.send((headers, body)).unwrap();
         StatusCode::CREATED
@@ -42,7 +42,7 @@ async fn service() -> (String, mpsc::UnboundedReceiver<Posted>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let origin = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(async move { axum::serve(listener, app).await });
-    (origin, heard)
+    (origin, received)
 }
 
 fn id(text: &str) -> Id {
@@ -52,7 +52,7 @@ fn id(text: &str) -> Id {
 /// A browser with no page open.
 struct Browser {
     origin: String,
-    heard: mpsc::UnboundedReceiver<Posted>,
+    received: mpsc::UnboundedReceiver<Posted>,
     key: SecretKey,
     /// The edge's VAPID key.
     ours: String,
@@ -60,7 +60,7 @@ struct Browser {
 
 impl Browser {
     /// The command that subscribes this browser at `path`.
-    fn listens(&self, path: &str) -> Wish {
+    fn subscription(&self, path: &str) -> Wish {
         let to = Push {
             endpoint: format!("{}{path}", self.origin),
             key: BASE64.encode(self.key.public_key().to_encoded_point(false)),
@@ -75,7 +75,7 @@ impl Browser {
 
     /// The next notification, decrypted.
     async fn next(&mut self) -> Value {
-        let (headers, body) = timeout(timing::limit(PATIENCE), self.heard.recv())
+        let (headers, body) = timeout(timing::limit(TIMEOUT), self.received.recv())
             .await
             .unwrap()
             .unwrap();
@@ -87,9 +87,9 @@ impl Browser {
 }
 
 /// An edge with a short polling interval, and a browser.
-async fn away() -> (Kit, Browser) {
-    let (origin, heard) = service().await;
-    let kit = Kit::with(Options {
+async fn setup() -> (TestEdge, Browser) {
+    let (origin, received) = service().await;
+    let kit = TestEdge::with(Options {
         push_services: vec![origin.clone()],
         push_look_ms: 10,
         ..options()
@@ -98,7 +98,7 @@ async fn away() -> (Kit, Browser) {
     let (_, ours) = kit.get("/api/v1/push").await;
     let browser = Browser {
         origin,
-        heard,
+        received,
         key: SecretKey::from_slice(&[3; 32]).unwrap(),
         ours: ours["key"].as_str().unwrap().into(),
     };
@@ -106,18 +106,18 @@ async fn away() -> (Kit, Browser) {
 }
 
 /// An auction that begins in a minute.
-async fn begins_soon(kit: &Kit, seller: &Guest) {
+async fn begins_soon(kit: &TestEdge, seller: &TestUser) {
     kit.draft(seller, "tea").await;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     let body = json!({"start_at_ms": now.as_millis() as u64 + 60_000});
     let path = "/api/v1/auctions/tea/schedule";
-    let (status, told) = kit.call(Method::POST, path, Some(seller), body).await;
-    assert_eq!(status, 200, "{told}");
+    let (status, response) = kit.call(Method::POST, path, Some(seller), body).await;
+    assert_eq!(status, 200, "{response}");
 }
 
 #[tokio::test]
-async fn who_is_away_hears_of_their_auctions() {
-    let (kit, mut browser) = away().await;
+async fn a_subscriber_is_notified_about_their_auctions() {
+    let (kit, mut browser) = setup().await;
     let seller = kit.guest("seller").await;
     begins_soon(&kit, &seller).await;
     let (ann, session) = (id("m-ann"), id("s"));
@@ -126,12 +126,12 @@ async fn who_is_away_hears_of_their_auctions() {
         add: Ties::WATCHES,
         drop: Ties::default(),
     };
-    for wish in [sign_in("ann"), watches, browser.listens("/ann")] {
-        kit.fake.accounts.ask(&ann, wish).unwrap();
+    for command in [sign_in("ann"), watches, browser.subscription("/ann")] {
+        kit.fake.accounts.apply(&ann, command).unwrap();
     }
-    let told = browser.next().await;
+    let response = browser.next().await;
     assert_eq!(
-        told,
+        response,
         json!({"kind": "soon", "auction": "tea", "title": "A teapot", "price": 1_000, "currency": "KRW"})
     );
     let (_, body) = kit
@@ -141,19 +141,25 @@ async fn who_is_away_hears_of_their_auctions() {
     assert_eq!(browser.next().await["kind"], "begun");
     kit.fake.act("tea", "m-ann", Action::Bid { amount: 1_000 });
     kit.fake.act("tea", "bob", Action::Bid { amount: 1_500 });
-    let told = browser.next().await;
-    assert_eq!((&told["kind"], &told["price"]), (&json!("outbid"), &json!(1_500)));
+    let response = browser.next().await;
+    assert_eq!(
+        (&response["kind"], &response["price"]),
+        (&json!("outbid"), &json!(1_500))
+    );
     kit.fake.act("tea", "m-ann", Action::Bid { amount: 2_000 });
     // The push service no longer knows the subscription, so the account must drop it.
-    kit.fake.accounts.ask(&ann, browser.listens("/gone")).unwrap();
+    kit.fake.accounts.apply(&ann, browser.subscription("/gone")).unwrap();
     kit.fake.advance(70_000);
-    kit.fake.accounts.is_asked(&Wish::Push { session, to: None }).await;
-    assert!(browser.heard.try_recv().is_err(), "nothing was told twice");
+    kit.fake
+        .accounts
+        .wait_for_command(&Wish::Push { session, to: None })
+        .await;
+    assert!(browser.received.try_recv().is_err(), "nothing was told twice");
 }
 
 #[tokio::test]
-async fn the_next_bidder_hears_that_they_may_have_it() {
-    let (kit, mut browser) = away().await;
+async fn the_next_bidder_is_notified_of_an_offer() {
+    let (kit, mut browser) = setup().await;
     let seller = kit.guest("seller").await;
     let [cyd, ann, bob] = ["cyd", "ann", "bob"].map(|name| kit.member(name));
     kit.live(&seller, "tea").await;
@@ -163,7 +169,10 @@ async fn the_next_bidder_hears_that_they_may_have_it() {
     kit.fake.advance(60_000);
     // They share a browser.
     for who in [&cyd, &ann] {
-        kit.fake.accounts.ask(&id(&who.id), browser.listens("/ann")).unwrap();
+        kit.fake
+            .accounts
+            .apply(&id(&who.id), browser.subscription("/ann"))
+            .unwrap();
     }
     for (who, step, status, price) in [
         (&bob, "decline", 200, None),

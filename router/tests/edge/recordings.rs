@@ -3,7 +3,7 @@
 //! The auction `tea` opens at shard time 1 s and closes at 61 s. Its recording starts 8 s before the opening and has 4
 //! s segments. Shard time is 0 at wall second `ZERO_S`.
 
-use crate::kit::{Guest, Kit};
+use crate::harness::{TestEdge, TestUser};
 use async_trait::async_trait;
 use auction::{AuctionId, Stamp};
 use bytes::Bytes;
@@ -11,7 +11,7 @@ use futures_util::{StreamExt, stream, stream::BoxStream};
 use parking_lot::Mutex;
 use reqwest::{Method, Response, header};
 use router::ports::{PortError, Recordings};
-use router::recording::{Init, Mark, Piece, Recording};
+use router::recordings::{Init, Mark, Recording, Segment};
 use serde_json::{Value, json};
 use std::{io, ops::Range, sync::Arc};
 
@@ -22,10 +22,10 @@ const SALE: &str = "tea/recordings/s1/sale.mp4";
 
 /// A store of recordings: every file is ten bytes.
 #[derive(Clone, Default)]
-pub(crate) struct Tapes(Arc<Mutex<Vec<Recording>>>);
+pub(crate) struct FakeRecordings(Arc<Mutex<Vec<Recording>>>);
 
 #[async_trait]
-impl Recordings for Tapes {
+impl Recordings for FakeRecordings {
     async fn of(&self, auction: &AuctionId) -> Result<Vec<Recording>, PortError> {
         match auction.as_str() {
             "broken" => Err(PortError::Refused("the store is away".into())),
@@ -53,7 +53,7 @@ impl Recordings for Tapes {
 
 fn recording() -> Recording {
     let start = |n: u64| (ZERO_S + 4 * n - 7) * S;
-    let piece = |n: u64| Piece {
+    let piece = |n: u64| Segment {
         name: format!("{:06}.m4s", n + 1),
         init: 0,
         start_us: start(n),
@@ -83,18 +83,18 @@ fn recording() -> Recording {
 }
 
 /// `tea` is sold, and was recorded.
-async fn sold() -> (Kit, Guest, Guest) {
-    let kit = Kit::new().await;
+async fn sold() -> (TestEdge, TestUser, TestUser) {
+    let kit = TestEdge::new().await;
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.live(&seller, "tea").await;
     let (status, verdict) = kit.bid("tea", &bidder, "k1", 1_000).await;
     assert_eq!(status, 200, "{verdict}");
     kit.fake.advance(70_000);
-    kit.tapes.0.lock().push(recording());
+    kit.recordings.0.lock().push(recording());
     (kit, seller, bidder)
 }
 
-async fn get(kit: &Kit, path: &str, headers: &[(&str, &str)]) -> Response {
+async fn get(kit: &TestEdge, path: &str, headers: &[(&str, &str)]) -> Response {
     let request = kit.http.get(kit.url(&format!("/api/v1/auctions/{path}")));
     let request = headers
         .iter()
@@ -103,7 +103,7 @@ async fn get(kit: &Kit, path: &str, headers: &[(&str, &str)]) -> Response {
 }
 
 #[tokio::test]
-async fn a_sale_has_a_receipt_with_its_last_bids_and_its_pictures() {
+async fn a_receipt_has_the_last_bids_and_a_clip() {
     let (kit, seller, bidder) = sold().await;
     let (status, receipt) = kit.get("/api/v1/auctions/tea/receipt").await;
     assert_eq!(status, 200, "{receipt}");
@@ -148,7 +148,7 @@ async fn a_sale_has_a_receipt_with_its_last_bids_and_its_pictures() {
 
 #[tokio::test]
 async fn only_a_sale_has_a_receipt() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     let seller = kit.guest("seller").await;
     kit.live(&seller, "tea").await;
     for (auction, code) in [("tea", "not_sold"), ("none", "not_found")] {
@@ -167,7 +167,7 @@ async fn only_a_sale_has_a_receipt() {
 }
 
 #[tokio::test]
-async fn the_public_sees_the_show_and_the_seller_all_of_it() {
+async fn only_the_seller_sees_the_whole_recording() {
     let (kit, seller, _) = sold().await;
     // caller | seconds | first and last segment | status of a segment before the opening
     for (who, seconds, pieces, before) in [
@@ -196,7 +196,7 @@ async fn the_public_sees_the_show_and_the_seller_all_of_it() {
 }
 
 #[tokio::test]
-async fn files_go_out_whole_in_parts_and_not_again() {
+async fn files_support_ranges_and_revalidation() {
     let (kit, ..) = sold().await;
     let etag = format!("\"{:064x}\"", 4);
     let stale = [("range", "bytes=2-4"), ("if-range", "\"other\"")];
@@ -235,7 +235,7 @@ async fn files_go_out_whole_in_parts_and_not_again() {
 }
 
 #[tokio::test]
-async fn what_no_manifest_names_is_not_asked_of_the_store() {
+async fn files_outside_the_manifest_are_never_read() {
     let (kit, seller, _) = sold().await;
     kit.draft(&seller, "broken").await;
     for (path, status, code) in [
@@ -300,10 +300,10 @@ async fn only_the_file_of_a_sale_has_a_receipt_in_it() {
     let show = get(&kit, "tea/recordings/s1/all.mp4", &[]).await;
     assert_eq!(show.bytes().await.unwrap(), BYTES.repeat(17), "the whole show");
 
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     kit.live(&kit.guest("seller").await, "tea").await;
     kit.fake.advance(70_000);
-    kit.tapes.0.lock().push(recording());
+    kit.recordings.0.lock().push(recording());
     let unsold = get(&kit, SALE, &[]).await;
     assert_eq!(unsold.bytes().await.unwrap(), BYTES.repeat(5), "nobody bid");
 }

@@ -1,6 +1,6 @@
 //! Viewers get every event once and in order, or an explicit snapshot.
 
-use crate::kit::{Guest, Kit, Ws, options};
+use crate::harness::{TestEdge, TestUser, Ws, options};
 use auction::Action;
 use futures_util::{SinkExt, StreamExt};
 use router::Options;
@@ -8,14 +8,14 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use testkit::timing;
 
-async fn live(kit: &Kit) -> Guest {
+async fn live(kit: &TestEdge) -> TestUser {
     let seller = kit.guest("seller").await;
     kit.live(&seller, "tea").await;
     seller
 }
 
 /// `n` bids, each 100 above the one before.
-fn bids(kit: &Kit, n: u64) {
+fn bids(kit: &TestEdge, n: u64) {
     for _ in 0..n {
         let view = kit.fake.view("tea").unwrap();
         let who = if view.leader.as_ref().is_some_and(|l| l.as_str() == "ann") {
@@ -42,7 +42,7 @@ async fn events(ws: &mut Ws, from: u64, upto: u64) {
 
 #[tokio::test]
 async fn a_newcomer_gets_a_snapshot_the_clock_then_every_event() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     live(&kit).await;
     bids(&kit, 3);
     let mut ws = kit.socket().await;
@@ -78,7 +78,7 @@ async fn a_newcomer_gets_a_snapshot_the_clock_then_every_event() {
 
 #[tokio::test]
 async fn a_viewer_resumes_without_gap_or_repeat() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     live(&kit).await;
     bids(&kit, 5);
     let mut first = kit.socket().await;
@@ -95,8 +95,8 @@ async fn a_viewer_resumes_without_gap_or_repeat() {
 }
 
 #[tokio::test]
-async fn what_the_room_no_longer_holds_is_fetched_or_started_anew() {
-    let kit = Kit::with(Options {
+async fn evicted_events_are_fetched_or_replaced_by_a_snapshot() {
+    let kit = TestEdge::with(Options {
         room_ring: 8,
         recent_max: 4,
         ..options()
@@ -118,8 +118,8 @@ async fn what_the_room_no_longer_holds_is_fetched_or_started_anew() {
 }
 
 #[tokio::test]
-async fn a_stale_epoch_starts_anew_and_a_future_offset_never_goes_back() {
-    let kit = Kit::new().await;
+async fn a_stale_epoch_or_future_offset_gets_a_snapshot() {
+    let kit = TestEdge::new().await;
     live(&kit).await;
     bids(&kit, 3);
     let mut ws = kit.socket().await;
@@ -136,12 +136,12 @@ async fn a_stale_epoch_starts_anew_and_a_future_offset_never_goes_back() {
     let made_up = json!({"t": "join", "a": "tea", "epoch": 7, "offset": 1_000_000_000_000_000_u64});
     ws.send(made_up).await;
     assert_eq!(ws.until(&["resumed", "snap"]).await["t"], "snap");
-    assert!(kit.fake.newest_asked() < 10);
+    assert!(kit.fake.max_version_read() < 10);
 }
 
 #[tokio::test]
 async fn a_feed_that_ends_is_followed_elsewhere_and_viewers_notice_nothing() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     live(&kit).await;
     let mut ws = kit.socket().await;
     ws.join("tea").await;
@@ -158,11 +158,11 @@ async fn a_feed_that_ends_is_followed_elsewhere_and_viewers_notice_nothing() {
 }
 
 #[tokio::test]
-async fn a_feed_that_stands_still_is_left() {
-    let kit = Kit::new().await;
+async fn a_stalled_feed_is_replaced() {
+    let kit = TestEdge::new().await;
     live(&kit).await;
     let bidder = kit.guest("bidder").await;
-    let mut ws = kit.signed(&bidder).await;
+    let mut ws = kit.authed_socket(&bidder).await;
     ws.join("tea").await;
     kit.fake.mute(1);
     let verdict = ws.bid("tea", "b", 1_000).await;
@@ -172,8 +172,8 @@ async fn a_feed_that_stands_still_is_left() {
 }
 
 #[tokio::test]
-async fn a_feed_that_stands_still_is_noticed_though_nobody_here_bids() {
-    let kit = Kit::new().await;
+async fn a_stalled_feed_is_detected_without_local_bids() {
+    let kit = TestEdge::new().await;
     live(&kit).await;
     let mut ws = kit.socket().await;
     ws.join("tea").await;
@@ -183,8 +183,8 @@ async fn a_feed_that_stands_still_is_noticed_though_nobody_here_bids() {
 }
 
 #[tokio::test]
-async fn a_restore_starts_everyone_anew() {
-    let kit = Kit::new().await;
+async fn a_restore_sends_viewers_a_snapshot() {
+    let kit = TestEdge::new().await;
     live(&kit).await;
     let mut ws = kit.socket().await;
     ws.join("tea").await;
@@ -197,7 +197,7 @@ async fn a_restore_starts_everyone_anew() {
 
 #[tokio::test]
 async fn a_thousand_viewers_cost_one_encoding() {
-    let kit = Kit::with(Options {
+    let kit = TestEdge::with(Options {
         counts_ms: 3_600_000,
         clock_ms: 3_600_000,
         ..options()
@@ -226,7 +226,7 @@ async fn a_thousand_viewers_cost_one_encoding() {
 
 #[tokio::test]
 async fn a_slow_viewer_falls_to_the_newest_state_and_slows_nobody() {
-    let kit = Kit::with(Options {
+    let kit = TestEdge::with(Options {
         room_ring: 512,
         ..options()
     })
@@ -281,8 +281,8 @@ async fn a_slow_viewer_falls_to_the_newest_state_and_slows_nobody() {
 }
 
 #[tokio::test]
-async fn a_held_clock_is_told_at_once_and_when_it_goes_on() {
-    let kit = Kit::new().await;
+async fn a_clock_stall_and_its_end_are_announced() {
+    let kit = TestEdge::new().await;
     live(&kit).await;
     let mut ws = kit.socket().await;
     ws.join("tea").await;
@@ -294,10 +294,10 @@ async fn a_held_clock_is_told_at_once_and_when_it_goes_on() {
 
 #[tokio::test]
 async fn an_auction_is_watched_before_it_is_live() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     let seller = kit.guest("seller").await;
     kit.draft(&seller, "tea").await;
-    let mut own = kit.signed(&seller).await;
+    let mut own = kit.authed_socket(&seller).await;
     assert_eq!(own.join("tea").await["auction"]["phase"], "draft");
     kit.fake.act(
         "tea",
@@ -336,8 +336,8 @@ async fn an_auction_is_watched_before_it_is_live() {
 
 /// Changes before the first event have no sequence number, so a resume cannot tell what it missed.
 #[tokio::test]
-async fn who_comes_back_before_the_start_hears_what_changed() {
-    let kit = Kit::new().await;
+async fn a_reconnect_before_the_start_gets_the_changes() {
+    let kit = TestEdge::new().await;
     let seller = kit.guest("seller").await;
     kit.draft(&seller, "tea").await;
     let starts = |start_wall_ms| kit.fake.act("tea", &seller.id, Action::Schedule { start_wall_ms });
@@ -350,17 +350,17 @@ async fn who_comes_back_before_the_start_hears_what_changed() {
     again
         .send(json!({"t": "join", "a": "tea", "epoch": snap["epoch"], "offset": snap["offset"]}))
         .await;
-    let told = again.until(&["resumed", "snap", "changed"]).await;
-    assert_eq!(told["auction"]["start_at_ms"], 4_000_000_000_001_u64, "{told}");
+    let response = again.until(&["resumed", "snap", "changed"]).await;
+    assert_eq!(response["auction"]["start_at_ms"], 4_000_000_000_001_u64, "{response}");
 }
 
 #[tokio::test]
-async fn who_comes_to_a_node_that_is_behind_is_let_in_all_the_same() {
-    let kit = Kit::new().await;
+async fn a_stale_replica_does_not_deny_access() {
+    let kit = TestEdge::new().await;
     let seller = kit.guest("seller").await;
     for id in ["tea", "cup"] {
         kit.draft(&seller, id).await;
-        kit.fake.stands(1, id);
+        kit.fake.partition(1, id);
     }
     kit.fake
         .act("tea", &seller.id, Action::Start { schedule_version: None });
@@ -374,14 +374,14 @@ async fn who_comes_to_a_node_that_is_behind_is_let_in_all_the_same() {
         assert_eq!(offer.send().await.unwrap().status(), status, "{id}");
     }
     for (id, status) in [("tea", 200), ("cup", 409)] {
-        let (told, _) = kit.get(&format!("/api/v1/auctions/{id}?at_least=0")).await;
-        assert_eq!(told, status, "{id}");
+        let (response, _) = kit.get(&format!("/api/v1/auctions/{id}?at_least=0")).await;
+        assert_eq!(response, status, "{id}");
     }
 }
 
 #[tokio::test]
 async fn one_socket_follows_many_auctions_and_leaves_them() {
-    let kit = Kit::with(Options {
+    let kit = TestEdge::with(Options {
         joins_max: 2,
         ..options()
     })
@@ -408,11 +408,11 @@ async fn one_socket_follows_many_auctions_and_leaves_them() {
 }
 
 #[tokio::test]
-async fn chat_is_one_order_for_all_and_a_new_leader_says_so() {
-    let kit = Kit::new().await;
+async fn chat_has_one_order_and_a_new_leader_starts_an_epoch() {
+    let kit = TestEdge::new().await;
     live(&kit).await;
     let (a, b) = (kit.guest("bidder").await, kit.guest("bidder").await);
-    let (mut one, mut two) = (kit.signed(&a).await, kit.signed(&b).await);
+    let (mut one, mut two) = (kit.authed_socket(&a).await, kit.authed_socket(&b).await);
     one.join("tea").await;
     two.join("tea").await;
     for n in 0..5 {
@@ -468,7 +468,7 @@ async fn chat_is_one_order_for_all_and_a_new_leader_says_so() {
 
 #[tokio::test]
 async fn a_drain_sends_viewers_elsewhere() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     live(&kit).await;
     let mut ws = kit.socket().await;
     ws.join("tea").await;
@@ -481,8 +481,8 @@ async fn a_drain_sends_viewers_elsewhere() {
 }
 
 #[tokio::test]
-async fn a_client_that_never_stops_talking_is_shown_out() {
-    let kit = Kit::with(Options {
+async fn a_client_over_the_frame_rate_is_closed() {
+    let kit = TestEdge::with(Options {
         frames_per_s: 1,
         ..options()
     })

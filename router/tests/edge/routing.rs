@@ -1,6 +1,6 @@
 //! A bidder gets exactly one verdict despite leader changes, node failures and lost responses.
 
-use crate::kit::{Kit, options};
+use crate::harness::{TestEdge, options};
 use auction::Reply;
 use router::Options;
 use serde_json::json;
@@ -8,26 +8,26 @@ use testkit::timing;
 
 #[tokio::test]
 async fn a_change_of_leader_costs_one_redirect() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.live(&seller, "tea").await;
     kit.fake.lead(3);
-    kit.fake.rumour(Some(2));
-    let before = kit.fake.asked().len();
+    kit.fake.report_leader(Some(2));
+    let before = kit.fake.targets().len();
     assert_eq!(kit.bid("tea", &bidder, "k", 1_000).await.0, 200);
-    assert_eq!(kit.fake.asked()[before..], [2, 3]);
+    assert_eq!(kit.fake.targets()[before..], [2, 3]);
     kit.bid("tea", &bidder, "l", 1_000).await;
-    assert_eq!(kit.fake.asked()[before..], [2, 3, 3], "and then it is known");
+    assert_eq!(kit.fake.targets()[before..], [2, 3, 3], "and then it is known");
 }
 
 /// Without a map every auction would map to shard 1, whose `not_found` would pass for a verdict.
 #[tokio::test]
-async fn before_the_map_is_known_nothing_is_said_of_auctions() {
-    let kit = Kit::new().await;
+async fn auction_routes_are_unavailable_without_a_map() {
+    let kit = TestEdge::new().await;
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.live(&seller, "tea").await;
     kit.fake.mapless(true);
-    let before = kit.fake.asked().len();
+    let before = kit.fake.targets().len();
     let (status, problem) = kit.bid("tea", &bidder, "k", 1_000).await;
     assert_eq!(
         (status.as_u16(), &problem["code"]),
@@ -42,7 +42,7 @@ async fn before_the_map_is_known_nothing_is_said_of_auctions() {
             "{path}"
         );
     }
-    assert_eq!(kit.fake.asked().len(), before, "nobody was asked");
+    assert_eq!(kit.fake.targets().len(), before, "nobody was asked");
     // Routes that need no shard still work.
     kit.guest("bidder").await;
     kit.fake.mapless(false);
@@ -50,8 +50,8 @@ async fn before_the_map_is_known_nothing_is_said_of_auctions() {
 }
 
 #[tokio::test]
-async fn an_unknown_outcome_is_asked_again_and_acts_once() {
-    let kit = Kit::new().await;
+async fn an_unknown_outcome_is_retried_and_applied_once() {
+    let kit = TestEdge::new().await;
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.live(&seller, "tea").await;
     kit.fake.script(Reply::Unknown, true);
@@ -68,12 +68,12 @@ async fn an_unknown_outcome_is_asked_again_and_acts_once() {
 
 #[tokio::test]
 async fn the_leaders_death_is_not_shown_to_the_bidder() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.live(&seller, "tea").await;
-    let mut ws = kit.signed(&bidder).await;
+    let mut ws = kit.authed_socket(&bidder).await;
     ws.join("tea").await;
-    kit.fake.rumour(Some(2));
+    kit.fake.report_leader(Some(2));
     kit.fake.down(2);
     kit.fake.lead(3);
     let frame = ws.bid("tea", "b1", 1_000).await;
@@ -81,8 +81,8 @@ async fn the_leaders_death_is_not_shown_to_the_bidder() {
 }
 
 #[tokio::test]
-async fn only_the_deadline_ends_the_asking() {
-    let kit = Kit::with(Options {
+async fn retries_end_only_at_the_deadline() {
+    let kit = TestEdge::with(Options {
         deadline_ms: timing::window_ms(200),
         ..options()
     })
@@ -98,7 +98,7 @@ async fn only_the_deadline_ends_the_asking() {
         (504, &json!("timeout")),
         "it may have been judged"
     );
-    let mut ws = kit.signed(&bidder).await;
+    let mut ws = kit.authed_socket(&bidder).await;
     let frame = ws.bid("tea", "b1", 1_000).await;
     assert_eq!(
         (&frame["id"], &frame["problem"]["code"]),
@@ -115,7 +115,13 @@ async fn only_the_deadline_ends_the_asking() {
 }
 
 /// Sends a bid over HTTP or WebSocket, forces retries, and returns the `first_sent` of each attempt.
-async fn said_of(kit: &Kit, bidder: &crate::kit::Guest, http: bool, id: &str, sent: Option<u64>) -> Vec<Option<u64>> {
+async fn first_sent_values(
+    kit: &TestEdge,
+    bidder: &crate::harness::TestUser,
+    http: bool,
+    id: &str,
+    sent: Option<u64>,
+) -> Vec<Option<u64>> {
     let before = kit.fake.sent().len();
     kit.fake.script(Reply::NotJudged, false);
     kit.fake.script(Reply::Unknown, true);
@@ -125,9 +131,9 @@ async fn said_of(kit: &Kit, bidder: &crate::kit::Guest, http: bool, id: &str, se
             .http
             .post(kit.url("/api/v1/auctions/tea/bids"))
             .bearer_auth(&bidder.token);
-        crate::kit::answer(bid.header("idempotency-key", id).json(&body)).await;
+        crate::harness::send_json(bid.header("idempotency-key", id).json(&body)).await;
     } else {
-        let mut ws = kit.signed(bidder).await;
+        let mut ws = kit.authed_socket(bidder).await;
         let mut bid = json!({"t": "bid", "a": "tea", "id": id, "amount": 1_000});
         if let Some(sent) = sent {
             bid["sent"] = json!(sent);
@@ -135,17 +141,17 @@ async fn said_of(kit: &Kit, bidder: &crate::kit::Guest, http: bool, id: &str, se
         ws.send(bid).await;
         ws.until(&["verdict"]).await;
     }
-    let told = kit.fake.sent()[before..].to_vec();
+    let response = kit.fake.sent()[before..].to_vec();
     assert!(
-        told.len() >= 3,
-        "asked once, and again after each that was no answer: {told:?}"
+        response.len() >= 3,
+        "asked once, and again after each that was no answer: {response:?}"
     );
-    told
+    response
 }
 
 #[tokio::test]
-async fn when_a_bid_was_first_sent_is_asked_once_and_told_at_each_asking() {
-    let kit = Kit::new().await;
+async fn first_sent_is_the_same_in_every_retry() {
+    let kit = TestEdge::new().await;
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.live(&seller, "tea").await;
     // The clock starts at 1,000 and advances with each attempt.
@@ -158,24 +164,24 @@ async fn when_a_bid_was_first_sent_is_asked_once_and_told_at_each_asking() {
             ("nobody sends tomorrow", Some(u64::MAX), false, None),
             ("as the client says, whatever the time", Some(700), true, Some(700)),
         ];
-        for (n, (name, sent, held, told)) in table.into_iter().enumerate() {
+        for (n, (name, sent, held, expected)) in table.into_iter().enumerate() {
             kit.fake.hold(held);
-            let told = Some(told.unwrap_or(now()));
+            let expected = Some(expected.unwrap_or(now()));
             let id = format!("k{n}-{http}");
-            let said = said_of(&kit, &bidder, http, &id, sent).await;
-            assert!(said.iter().all(|sent| *sent == told), "{name}: {said:?}");
+            let attempts = first_sent_values(&kit, &bidder, http, &id, sent).await;
+            assert!(attempts.iter().all(|sent| *sent == expected), "{name}: {attempts:?}");
         }
         kit.fake.hold(true);
         let id = format!("nobody-{http}");
-        let said = said_of(&kit, &bidder, http, &id, None).await;
-        assert!(said.iter().all(Option::is_none), "nobody knows: {said:?}");
+        let attempts = first_sent_values(&kit, &bidder, http, &id, None).await;
+        assert!(attempts.iter().all(Option::is_none), "nobody knows: {attempts:?}");
         kit.fake.hold(false);
     }
 }
 
 #[tokio::test]
 async fn a_bid_that_was_first_sent_ten_minutes_ago_is_too_old() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.live(&seller, "tea").await;
     let hour = auction::Action::Extend { ms: 3_600_000 };
@@ -183,7 +189,7 @@ async fn a_bid_that_was_first_sent_ten_minutes_ago_is_too_old() {
     assert_eq!(kit.bid("tea", &bidder, "won", 1_000).await.0, 200);
     let sent = kit.fake.now();
     kit.fake.advance(600_000);
-    let mut ws = kit.signed(&bidder).await;
+    let mut ws = kit.authed_socket(&bidder).await;
     for replica_here in [false, true] {
         if replica_here {
             kit.fake.replica_here();
@@ -202,7 +208,7 @@ async fn a_bid_that_was_first_sent_ten_minutes_ago_is_too_old() {
         let post = post
             .header("idempotency-key", "late")
             .json(&json!({"amount": 2_000, "sent": sent}));
-        let (status, problem) = crate::kit::answer(post).await;
+        let (status, problem) = crate::harness::send_json(post).await;
         assert_eq!((status.as_u16(), &problem["code"]), (409, &json!("expired")));
         assert!(
             problem["ko"].as_str().is_some_and(|ko| ko.contains("오래된")),

@@ -1,8 +1,8 @@
 //! Search across the archive and the shards.
 
 use crate::{
-    crowd::service::Service,
-    kit::{Kit, answer, options},
+    harness::{TestEdge, options, send_json},
+    overload::service::Service,
 };
 use archive::{Archive, Entry, Phase, Place, Seen, fold};
 use async_trait::async_trait;
@@ -42,26 +42,29 @@ pub(crate) fn seen(id: &str, phase: Phase, title: &str, price: u64, minute: u64)
 }
 
 /// An edge with these auctions archived, and the archive's directory.
-async fn archived(all: impl IntoIterator<Item = Seen>) -> (Kit, tempfile::TempDir) {
+async fn archived(all: impl IntoIterator<Item = Seen>) -> (TestEdge, tempfile::TempDir) {
     let home = tempfile::tempdir().unwrap();
     let archive = Archive::embedded(home.path()).unwrap();
     let writes = all.into_iter().filter_map(|seen| fold(None, seen, 0)).collect();
     archive.put(writes).await.unwrap();
     let archive = Some(archive);
-    (Kit::wired(options(), |ports| Ports { archive, ..ports }).await, home)
+    (
+        TestEdge::with_ports(options(), |ports| Ports { archive, ..ports }).await,
+        home,
+    )
 }
 
 /// Asserts that the first page has exactly these auctions, in order.
-async fn check(kit: &Kit, wish: &str, wanted: &str) {
-    let (status, page) = kit.get(&format!("/api/v1/search?{wish}")).await;
-    assert_eq!(status, 200, "{wish}: {page}");
+async fn check(kit: &TestEdge, params: &str, wanted: &str) {
+    let (status, page) = kit.get(&format!("/api/v1/search?{params}")).await;
+    assert_eq!(status, 200, "{params}: {page}");
     let items = page["items"].as_array().unwrap().iter();
     let ids: Vec<&str> = items.map(|item| item["auction"]["id"].as_str().unwrap()).collect();
-    assert_eq!(ids.join(" "), wanted, "{wish}: {page}");
+    assert_eq!(ids.join(" "), wanted, "{params}: {page}");
 }
 
 #[tokio::test]
-async fn no_page_is_empty_while_there_is_something_to_be_found() {
+async fn the_scan_continues_until_it_finds_a_match() {
     let pots = (2..=801).map(|n| seen(&format!("pot{n}"), Phase::Closed, "Tea pot", 100, n));
     let bowl = seen("bowl", Phase::Closed, "Tea bowl", 100, 1);
     let (kit, _home) = archived(pots.chain([bowl])).await;
@@ -81,7 +84,7 @@ async fn auctions_are_found_by_their_price() {
     kit.live(&seller, "lamp").await;
     let (status, verdict) = kit.bid("lamp", &bidder, "k1", 1_500).await;
     assert_eq!(status, 200, "{verdict}");
-    for (wish, wanted) in [
+    for (params, wanted) in [
         ("currency=KRW&min=1000", "lamp dear fair"),
         ("currency=KRW&min=1000&max=999999", "lamp fair"),
         ("currency=KRW&min=1000&limit=1", "lamp"),
@@ -91,12 +94,12 @@ async fn auctions_are_found_by_their_price() {
         ("currency=USD&min=1", ""),
         ("min=1000000", "dear"),
     ] {
-        check(&kit, wish, wanted).await;
+        check(&kit, params, wanted).await;
     }
 }
 
 #[tokio::test]
-async fn a_database_is_asked_for_its_list_of_what_is_live_once() {
+async fn the_live_list_is_read_from_the_database_once() {
     let home = tempfile::tempdir().unwrap();
     let cassandra = Service::start("cassandra", home.path(), &[("CASSANDRA_DURABLE", "0")]);
     let database = Archive::cql(&format!("cql://{}/rushroom?replicas=1", cassandra.says("CQL"))).unwrap();
@@ -114,7 +117,7 @@ async fn a_database_is_asked_for_its_list_of_what_is_live_once() {
             ..options()
         },
     );
-    let kit = Kit::wired(uncached, |ports| Ports { archive, ..ports }).await;
+    let kit = TestEdge::with_ports(uncached, |ports| Ports { archive, ..ports }).await;
     let seller = kit.guest("seller").await;
     // auction | start minute | in the database's list | expected results
     for (id, minute, is_listed, wanted) in [
@@ -138,7 +141,7 @@ async fn a_database_is_asked_for_its_list_of_what_is_live_once() {
 }
 
 /// Another node's archive, with `many` auctions that are all pots.
-struct Elsewhere {
+struct RemoteArchive {
     many: u64,
     /// The number of lists and the offset of each request.
     asked: watch::Sender<Vec<(usize, u64)>>,
@@ -148,7 +151,7 @@ struct Elsewhere {
 const FAR: u64 = 500;
 
 #[async_trait]
-impl Chats for Elsewhere {
+impl Chats for RemoteArchive {
     async fn listed(
         &self,
         _node: NodeId,
@@ -186,11 +189,11 @@ impl Chats for Elsewhere {
 }
 
 /// An edge without local shards, and the remote archive.
-async fn beside(many: u64, list_cache_ms: u64) -> (Kit, Arc<Elsewhere>, tempfile::TempDir) {
+async fn with_remote_archive(many: u64, list_cache_ms: u64) -> (TestEdge, Arc<RemoteArchive>, tempfile::TempDir) {
     let home = tempfile::tempdir().unwrap();
     let archive = Some(Archive::embedded(home.path()).unwrap());
     let asked = watch::Sender::default();
-    let other = Arc::new(Elsewhere { many, asked });
+    let other = Arc::new(RemoteArchive { many, asked });
     let options = Options {
         list_cache_ms,
         ..options()
@@ -201,16 +204,16 @@ async fn beside(many: u64, list_cache_ms: u64) -> (Kit, Arc<Elsewhere>, tempfile
         chats,
         ..ports
     };
-    let kit = Kit::wired(options, wire).await;
+    let kit = TestEdge::with_ports(options, wire).await;
     kit.fake.elsewhere(2);
     (kit, other, home)
 }
 
 #[tokio::test]
-async fn searches_that_look_long_take_turns() {
-    let (kit, other, _home) = beside(1_000_000, 0).await;
+async fn long_scans_run_one_at_a_time() {
+    let (kit, other, _home) = with_remote_archive(1_000_000, 0).await;
     let far = |asked: &Vec<(usize, u64)>| asked.iter().filter(|(_, behind)| *behind >= FAR).count();
-    let first = tokio::spawn(answer(kit.http.get(kit.url("/api/v1/search?q=bowl"))));
+    let first = tokio::spawn(send_json(kit.http.get(kit.url("/api/v1/search?q=bowl"))));
     let mut asked = other.asked.subscribe();
     asked.wait_for(|asked| far(asked) > 0).await.unwrap();
     // A search that gets no permit returns a cursor at its position.
@@ -223,17 +226,17 @@ async fn searches_that_look_long_take_turns() {
 }
 
 #[tokio::test]
-async fn other_nodes_are_asked_once_for_all_who_look_within_a_moment() {
+async fn cached_searches_query_other_nodes_once() {
     // cache TTL in ms | remote requests for two searches
     for (list_cache_ms, wanted) in [(0, 2), (3_600_000, 1)] {
-        let (kit, other, _home) = beside(1, list_cache_ms).await;
+        let (kit, other, _home) = with_remote_archive(1, list_cache_ms).await;
         let seller = kit.guest("seller").await;
         kit.live(&seller, "pot0").await;
         let reason = "broken".into();
         kit.fake.act("pot0", "op", Action::Cancel { reason });
         check(&kit, "currency=KRW&min=1", "pot0").await;
         // A closed auction is cached, so its shard is not read again.
-        kit.fake.unread(Some("pot0"));
+        kit.fake.make_unreadable(Some("pot0"));
         check(&kit, "currency=KRW&min=1", "pot0").await;
         let asked = other.asked.borrow();
         assert_eq!(asked.len(), wanted, "{list_cache_ms}");

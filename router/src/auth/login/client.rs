@@ -1,24 +1,24 @@
 //! The HTTP client for identity providers and push services, with a timeout, a response size limit and no redirects.
 
-use super::Failure;
+use super::LoginError;
 use reqwest::{Client, RequestBuilder, redirect::Policy};
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 
 /// A provider's key set takes a few kilobytes.
-const ANSWER_MAX: usize = 256 * 1024;
+const MAX_RESPONSE_BYTES: usize = 256 * 1024;
 
 /// Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Wire(Client);
+pub(crate) struct HttpClient(Client);
 
-impl Wire {
-    pub(crate) fn new(patience: Duration) -> reqwest::Result<Wire> {
+impl HttpClient {
+    pub(crate) fn new(timeout: Duration) -> reqwest::Result<HttpClient> {
         // `reqwest` panics without a default provider. Installing one twice is harmless.
         let _ = rustls::crypto::ring::default_provider().install_default();
         // Following a redirect would let the provider choose who receives the client secret.
-        let client = Client::builder().redirect(Policy::none()).timeout(patience).build()?;
-        Ok(Wire(client))
+        let client = Client::builder().redirect(Policy::none()).timeout(timeout).build()?;
+        Ok(HttpClient(client))
     }
 
     pub(super) fn get(&self, url: &str) -> RequestBuilder {
@@ -31,34 +31,34 @@ impl Wire {
 }
 
 /// Sends a request and parses the JSON response, or the OAuth error in it (RFC 6749, section 5.2).
-pub(super) async fn answer<T: DeserializeOwned>(request: RequestBuilder) -> Result<T, Failure> {
+pub(super) async fn fetch_json<T: DeserializeOwned>(request: RequestBuilder) -> Result<T, LoginError> {
     // URLs may contain authorization codes, so keep them out of errors.
-    let gone = |error: reqwest::Error| Failure::Provider(error.without_url().to_string());
+    let transport_error = |error: reqwest::Error| LoginError::Provider(error.without_url().to_string());
     let mut response = request
         .header("accept", "application/json")
         .send()
         .await
-        .map_err(gone)?;
+        .map_err(transport_error)?;
     let status = response.status();
     let mut body = Vec::new();
-    while let Some(piece) = response.chunk().await.map_err(gone)? {
-        if body.len() + piece.len() > ANSWER_MAX {
-            return Err(Failure::Provider("its answer is too long".into()));
+    while let Some(chunk) = response.chunk().await.map_err(transport_error)? {
+        if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
+            return Err(LoginError::Provider("the response is too large".into()));
         }
-        body.extend_from_slice(&piece);
+        body.extend_from_slice(&chunk);
     }
     if status.is_success() {
-        return serde_json::from_slice(&body).map_err(|error| Failure::Provider(error.to_string()));
+        return serde_json::from_slice(&body).map_err(|error| LoginError::Provider(error.to_string()));
     }
-    let told: Option<serde_json::Value> = serde_json::from_slice(&body).ok();
-    let word = told
+    let json: Option<serde_json::Value> = serde_json::from_slice(&body).ok();
+    let code = json
         .as_ref()
-        .and_then(|told| told["error"].as_str())
+        .and_then(|json| json["error"].as_str())
         .unwrap_or("no reason");
-    let plain: String = word.chars().filter(char::is_ascii_graphic).take(64).collect();
+    let printable: String = code.chars().filter(char::is_ascii_graphic).take(64).collect();
     Err(if status.is_client_error() {
-        Failure::Denied(format!("{status}, {plain}"))
+        LoginError::Denied(format!("{status}, {printable}"))
     } else {
-        Failure::Provider(format!("{status}, {plain}"))
+        LoginError::Provider(format!("{status}, {printable}"))
     })
 }

@@ -7,20 +7,20 @@
 //! | `nonce` | the provider, which puts it in the ID token | binds the ID token to this flow |
 //! | `verifier` | the provider, at first only as a hash | makes a stolen code useless (PKCE) |
 
-use crate::auth::signer::Seals;
+use crate::auth::signer::Signer;
 use auction::Id;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use ring::digest::{SHA256, digest};
 
 /// How long the user may spend at the provider.
-pub(crate) const LASTS_MS: u64 = 10 * 60_000;
+pub(crate) const FLOW_TTL_MS: u64 = 10 * 60_000;
 /// Maximum length of the return path.
-const BACK_MAX: usize = 512;
-const USE: &str = "sign-in";
+const MAX_RETURN_PATH: usize = 512;
+const PURPOSE: &str = "sign-in";
 
 /// One login in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Attempt {
+pub(crate) struct LoginFlow {
     /// The provider's id.
     pub(crate) provider: String,
     /// The account to link the identity to, if this flow links one.
@@ -34,46 +34,46 @@ pub(crate) struct Attempt {
     pub(crate) verifier: String,
 }
 
-impl Attempt {
+impl LoginFlow {
     /// Starts a flow at wall time `at_ms` and returns it with the cookie value. `None` if `back` is not a local path.
     pub(crate) fn begin(
-        seals: &Seals,
+        signer: &Signer,
         provider: &str,
         back: &str,
         redirect: &str,
         link: Option<&Id>,
         at_ms: u64,
-        chance: [u8; 16],
-    ) -> Option<(Attempt, String)> {
-        if !is_own_path(back) {
+        entropy: [u8; 16],
+    ) -> Option<(LoginFlow, String)> {
+        if !is_local_path(back) {
             return None;
         }
-        let (salt, back) = (URL_SAFE_NO_PAD.encode(chance), URL_SAFE_NO_PAD.encode(back));
-        let cookie = seals.seal(
-            USE,
+        let (salt, back) = (URL_SAFE_NO_PAD.encode(entropy), URL_SAFE_NO_PAD.encode(back));
+        let cookie = signer.sign(
+            PURPOSE,
             &format!("{provider}.{at_ms}.{salt}.{back}.{}", link.map_or("", Id::as_str)),
         );
-        let attempt = Attempt::read(seals, &cookie, redirect, at_ms)?;
-        Some((attempt, cookie))
+        let flow = LoginFlow::read(signer, &cookie, redirect, at_ms)?;
+        Some((flow, cookie))
     }
 
     /// Recovers the flow from a cookie that is authentic and has not expired.
-    pub(crate) fn read(seals: &Seals, cookie: &str, redirect: &str, now_ms: u64) -> Option<Attempt> {
-        let opened = seals.open(USE, cookie)?;
-        let mut parts = opened.text.split('.');
+    pub(crate) fn read(signer: &Signer, cookie: &str, redirect: &str, now_ms: u64) -> Option<LoginFlow> {
+        let verified = signer.verify(PURPOSE, cookie)?;
+        let mut parts = verified.text.split('.');
         let (provider, at, _, back) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
         let age = now_ms.checked_sub(at.parse().ok()?)?;
-        if age > LASTS_MS {
+        if age > FLOW_TTL_MS {
             return None;
         }
-        Some(Attempt {
+        Some(LoginFlow {
             provider: provider.into(),
             link: parts.next().and_then(Id::parse),
             back: String::from_utf8(URL_SAFE_NO_PAD.decode(back).ok()?).ok()?,
             redirect: redirect.into(),
-            state: opened.derive("state"),
-            nonce: opened.derive("nonce"),
-            verifier: opened.derive("verifier"),
+            state: verified.derive("state"),
+            nonce: verified.derive("nonce"),
+            verifier: verified.derive("verifier"),
         })
     }
 
@@ -84,11 +84,11 @@ impl Attempt {
 }
 
 /// Whether `path` stays on this server in any browser. Prevents open redirects.
-fn is_own_path(path: &str) -> bool {
+fn is_local_path(path: &str) -> bool {
     let plain = path.bytes().all(|b| b.is_ascii_graphic() && b != b'\\' && b != b'#');
     // Browsers remove `/.` before they parse the host, so `//` is unsafe anywhere in the path.
     let stays = !path.split('?').next().unwrap_or_default().contains("//");
-    path.starts_with('/') && stays && plain && path.len() <= BACK_MAX
+    path.starts_with('/') && stays && plain && path.len() <= MAX_RETURN_PATH
 }
 
 #[cfg(test)]
@@ -97,29 +97,37 @@ mod tests {
     use super::*;
     use crate::options::{Options, Secret};
 
-    fn seals(secret: &[u8]) -> Seals {
-        Seals::new(&Options {
+    fn signer(secret: &[u8]) -> Signer {
+        Signer::new(&Options {
             token_secret: Secret::of(secret),
             ..Options::default()
         })
     }
 
     #[test]
-    fn the_cookie_is_all_there_is() {
-        let (begun, cookie) =
-            Attempt::begin(&seals(b"a"), "google", "/a/x?y=1", "https://r/cb", None, 1_000, [7; 16]).unwrap();
-        let read = |secret: &[u8], now| Attempt::read(&seals(secret), &cookie, "https://r/cb", now);
+    fn a_flow_is_recovered_from_its_cookie() {
+        let (begun, cookie) = LoginFlow::begin(
+            &signer(b"a"),
+            "google",
+            "/a/x?y=1",
+            "https://r/cb",
+            None,
+            1_000,
+            [7; 16],
+        )
+        .unwrap();
+        let read = |secret: &[u8], now| LoginFlow::read(&signer(secret), &cookie, "https://r/cb", now);
         assert_eq!(
-            read(b"a", 1_000 + LASTS_MS),
+            read(b"a", 1_000 + FLOW_TTL_MS),
             Some(begun.clone()),
             "any edge of the cluster can go on"
         );
-        assert_eq!(read(b"a", 1_001 + LASTS_MS), None, "too late");
+        assert_eq!(read(b"a", 1_001 + FLOW_TTL_MS), None, "too late");
         assert_eq!(read(b"a", 999), None, "from the future");
         assert_eq!(read(b"b", 1_000), None, "another cluster's");
         let ann = Id::parse("m-ann");
-        let (other, _) = Attempt::begin(
-            &seals(b"a"),
+        let (other, _) = LoginFlow::begin(
+            &signer(b"a"),
             "google",
             "/a/x?y=1",
             "https://r/cb",
@@ -140,8 +148,8 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_sent_elsewhere() {
-        for (back, good) in [
+    fn only_local_return_paths_are_accepted() {
+        for (back, expected) in [
             ("/", true),
             ("/a/lot-1?x=%2F", true),
             ("", false),
@@ -155,7 +163,7 @@ mod tests {
             ("/a#b", false),
             ("/\u{e9}", false),
         ] {
-            assert_eq!(is_own_path(back), good, "{back:?}");
+            assert_eq!(is_local_path(back), expected, "{back:?}");
         }
     }
 }

@@ -5,16 +5,16 @@
 //! exchanges it immediately. Cookies never authenticate a user. They only bind a flow to the browser that started it.
 
 use super::{
-    Failure, Known, Proven,
-    flow_state::{Attempt, LASTS_MS},
+    LoginError, ProviderEntry, VerifiedIdentity,
+    flow_state::{FLOW_TTL_MS, LoginFlow},
     link,
 };
 use crate::{
-    accounts::guest::shown_name,
+    accounts::guest::display_name,
     auctions::queries::query,
-    auth::{refresh_token::SessionKey, wall_ms},
+    auth::{refresh_token::RefreshToken, wall_ms},
     dto::UserBody,
-    edge::State,
+    edge::AppState,
     http::{
         Json, Peer,
         problem::{EdgeCode, Problem},
@@ -25,7 +25,7 @@ use auction::{
     people::{Link, Person, Wish},
 };
 use axum::{
-    extract::{Path, Query, State as FromState, rejection::QueryRejection},
+    extract::{Path, Query, State, rejection::QueryRejection},
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
@@ -46,7 +46,7 @@ const HINT_MAX: usize = 128;
 /// An identity provider.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Provider)]
-pub(crate) struct Way {
+pub(crate) struct ProviderBody {
     /// The `{provider}` in `/auth/{provider}`.
     id: String,
     /// Display name.
@@ -54,24 +54,24 @@ pub(crate) struct Way {
 }
 
 /// List the identity providers.
-#[utoipa::path(get, path = "/api/v1/auth/providers", responses((status = 200, body = Vec<Way>)))]
-pub(crate) async fn ways(FromState(state): FromState<Arc<State>>) -> axum::Json<Vec<Way>> {
-    let way = |known: &Known| Way {
-        id: known.id.clone(),
-        label: known.label.clone(),
+#[utoipa::path(get, path = "/api/v1/auth/providers", responses((status = 200, body = Vec<ProviderBody>)))]
+pub(crate) async fn providers(State(state): State<Arc<AppState>>) -> axum::Json<Vec<ProviderBody>> {
+    let to_body = |entry: &ProviderEntry| ProviderBody {
+        id: entry.id.clone(),
+        label: entry.label.clone(),
     };
-    axum::Json(state.providers.iter().map(way).collect())
+    axum::Json(state.providers.iter().map(to_body).collect())
 }
 
 /// Get the public keys that verify the cluster's tokens (RFC 7517).
 #[utoipa::path(get, path = "/.well-known/jwks.json", responses((status = 200, body = serde_json::Value)))]
-pub(crate) async fn jwks(FromState(state): FromState<Arc<State>>) -> axum::Json<serde_json::Value> {
+pub(crate) async fn jwks(State(state): State<Arc<AppState>>) -> axum::Json<serde_json::Value> {
     axum::Json(state.tokens.jwks())
 }
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
-pub(crate) struct Coming {
+pub(crate) struct LoginQuery {
     back: Option<String>,
     login_hint: Option<String>,
     /// A link ticket, to add the identity to an existing account.
@@ -85,38 +85,42 @@ pub(crate) struct Coming {
     ("login_hint" = Option<String>, Query), ("link" = Option<String>, Query)),
     responses((status = 303), (status = 400, body = Problem), (status = 404, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn begin(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Peer(peer): Peer,
     Path(id): Path<String>,
-    coming: Result<Query<Coming>, QueryRejection>,
+    params: Result<Query<LoginQuery>, QueryRejection>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     state.limit_guest(peer)?;
-    let coming = query(coming)?;
-    let known = known(&state, &id)?;
+    let params = query(params)?;
+    let entry = find_provider(&state, &id)?;
     let base = state.public_url();
-    let back = coming.back.unwrap_or_else(|| "/".into());
+    let back = params.back.unwrap_or_else(|| "/".into());
     // The cookie must be set on the host that receives the callback.
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
-    let there = base.split("://").nth(1).unwrap_or_default();
-    if coming.here.is_none() && host != Some(there) {
-        let mut to = format!("{base}/auth/{id}?here=1&back={}", crate::auth::login::escaped(&back));
-        if let Some(ticket) = &coming.link {
-            to = format!("{to}&link={}", crate::auth::login::escaped(ticket));
+    let public_host = base.split("://").nth(1).unwrap_or_default();
+    if params.here.is_none() && host != Some(public_host) {
+        let mut to = format!(
+            "{base}/auth/{id}?here=1&back={}",
+            crate::auth::login::percent_encode(&back)
+        );
+        if let Some(ticket) = &params.link {
+            to = format!("{to}&link={}", crate::auth::login::percent_encode(ticket));
         }
-        return Ok(see(&to, None));
+        return Ok(see_other(&to, None));
     }
     let redirect = format!("{base}/auth/{id}/callback");
-    let wrong = |what: &str| Problem::reason(auction::Reason::Invalid).because(what);
+    let invalid = |what: &str| Problem::reason(auction::Reason::Invalid).with_detail(what);
     let now = wall_ms();
-    let account = match &coming.link {
-        Some(ticket) => {
-            Some(link::holder(&state.seals, ticket, now).ok_or_else(|| wrong("link: no ticket, or too old"))?)
-        }
+    let account = match &params.link {
+        Some(ticket) => Some(
+            link::verify_ticket(&state.signer, ticket, now)
+                .ok_or_else(|| invalid("link: invalid or expired ticket"))?,
+        ),
         None => None,
     };
-    let begun = Attempt::begin(
-        &state.seals,
+    let begun = LoginFlow::begin(
+        &state.signer,
         &id,
         &back,
         &redirect,
@@ -124,17 +128,17 @@ pub(crate) async fn begin(
         now,
         rand::random(),
     );
-    let (attempt, cookie) = begun.ok_or_else(|| wrong("back: a path of this server"))?;
-    let hint = coming.login_hint.filter(|hint| hint.len() <= HINT_MAX);
-    Ok(match known.provider.ask(&attempt, hint.as_deref()).await {
-        Ok(to) => see(&to, Some(&cookie_of(&base, &cookie, LASTS_MS / 1_000))),
+    let (flow, cookie) = begun.ok_or_else(|| invalid("back: must be a path on this server"))?;
+    let hint = params.login_hint.filter(|hint| hint.len() <= HINT_MAX);
+    Ok(match entry.provider.authorization_url(&flow, hint.as_deref()).await {
+        Ok(to) => see_other(&to, Some(&flow_cookie(&base, &cookie, FLOW_TTL_MS / 1_000))),
         Err(failure) => failed(&id, &back, &failure, &base),
     })
 }
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
-pub(crate) struct Returning {
+pub(crate) struct CallbackQuery {
     code: Option<String>,
     state: Option<String>,
     iss: Option<String>,
@@ -147,31 +151,31 @@ pub(crate) struct Returning {
     ("state" = Option<String>, Query), ("iss" = Option<String>, Query), ("error" = Option<String>, Query)),
     responses((status = 303), (status = 400, body = Problem), (status = 404, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn callback(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Peer(peer): Peer,
     Path(id): Path<String>,
-    returning: Result<Query<Returning>, QueryRejection>,
+    params: Result<Query<CallbackQuery>, QueryRejection>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     state.limit_guest(peer)?;
-    let returning = query(returning)?;
-    let known = known(&state, &id)?;
+    let params = query(params)?;
+    let entry = find_provider(&state, &id)?;
     let base = state.public_url();
     let redirect = format!("{base}/auth/{id}/callback");
-    let cookie = cookie_in(&headers);
-    let attempt = cookie.and_then(|cookie| Attempt::read(&state.seals, cookie, &redirect, wall_ms()));
-    let Some(attempt) = attempt.filter(|attempt| attempt.provider == id) else {
+    let cookie = read_flow_cookie(&headers);
+    let flow = cookie.and_then(|cookie| LoginFlow::read(&state.signer, cookie, &redirect, wall_ms()));
+    let Some(flow) = flow.filter(|flow| flow.provider == id) else {
         return Ok(failed(
             &id,
             "/",
-            &Failure::Unproven("this browser didn't begin it, or long ago"),
+            &LoginError::Unproven("the flow cookie is missing or expired"),
             &base,
         ));
     };
-    Ok(match arrive(&state, known, &attempt, &returning, &headers).await {
-        Ok(told) => {
-            let mut response = see(&format!("{}#{told}", attempt.back), Some(&cookie_of(&base, "", 0)));
-            let tail = &told[told.len().saturating_sub(ARRIVED_TAIL)..];
+    Ok(match finish_login(&state, entry, &flow, &params, &headers).await {
+        Ok(fragment) => {
+            let mut response = see_other(&format!("{}#{fragment}", flow.back), Some(&flow_cookie(&base, "", 0)));
+            let tail = &fragment[fragment.len().saturating_sub(ARRIVED_TAIL)..];
             let secure = secure(&base);
             let arrived = format!("{ARRIVED}={tail}; Path=/; Max-Age={ARRIVED_S}; SameSite=Lax{secure}");
             if let Ok(arrived) = HeaderValue::from_str(&arrived) {
@@ -179,62 +183,69 @@ pub(crate) async fn callback(
             }
             response
         }
-        Err(failure) => failed(&id, &attempt.back, &failure, &base),
+        Err(failure) => failed(&id, &flow.back, &failure, &base),
     })
 }
 
 /// Validates the callback and returns the URL fragment for the page: a refresh token or a link proof.
-async fn arrive(
-    state: &Arc<State>,
-    known: &Known,
-    attempt: &Attempt,
-    returning: &Returning,
+async fn finish_login(
+    state: &Arc<AppState>,
+    entry: &ProviderEntry,
+    flow: &LoginFlow,
+    params: &CallbackQuery,
     headers: &HeaderMap,
-) -> Result<String, Failure> {
-    if returning.state.as_deref() != Some(&attempt.state) {
-        return Err(Failure::Unproven("the answer to another attempt"));
+) -> Result<String, LoginError> {
+    if params.state.as_deref() != Some(&flow.state) {
+        return Err(LoginError::Unproven("state mismatch"));
     }
-    if let Some(error) = &returning.error {
-        let word: String = error.chars().filter(char::is_ascii_graphic).take(64).collect();
-        return Err(Failure::Denied(word));
+    if let Some(error) = &params.error {
+        let message: String = error.chars().filter(char::is_ascii_graphic).take(64).collect();
+        return Err(LoginError::Denied(message));
     }
-    let code = returning.code.as_deref().ok_or(Failure::Unproven("no code"))?;
-    let proven = known.provider.prove(attempt, code, returning.iss.as_deref()).await?;
-    if let Some(account) = &attempt.link {
-        let proof = link::proof(&state.seals, account, &proven, wall_ms());
+    let code = params.code.as_deref().ok_or(LoginError::Unproven("no code"))?;
+    let verified = entry.provider.exchange_code(flow, code, params.iss.as_deref()).await?;
+    if let Some(account) = &flow.link {
+        let proof = link::proof(&state.signer, account, &verified, wall_ms());
         return Ok(format!("linked={proof}"));
     }
-    let key = sign_in(state, proven, device(headers)).await?;
-    tracing::info!(person = %key.person, provider = known.id, "signed in");
-    Ok(format!("signed-in={}", key.sealed(&state.seals)))
+    let key = sign_in(state, verified, device(headers)).await?;
+    tracing::info!(person = %key.person, provider = entry.id, "signed in");
+    Ok(format!("signed-in={}", key.encode(&state.signer)))
 }
 
 /// Creates a session in the identity's own account, or in the account that it is linked to.
-async fn sign_in(state: &Arc<State>, proven: Proven, device: String) -> Result<SessionKey, Failure> {
-    let identity = proven.id().ok_or(Failure::Unproven("no subject"))?;
+async fn sign_in(
+    state: &Arc<AppState>,
+    verified: VerifiedIdentity,
+    device: String,
+) -> Result<RefreshToken, LoginError> {
+    let identity = verified.id().ok_or(LoginError::Unproven("no subject"))?;
     let session = Id::parse(&format!("s-{}", crate::accounts::guest::base32(rand::random(), 12)));
-    let session = session.ok_or(Failure::Unproven("no session"))?;
-    let wish = Wish::SignIn {
-        name: proven
+    let session = session.ok_or(LoginError::Unproven("no session"))?;
+    let command = Wish::SignIn {
+        name: verified
             .name
             .as_deref()
-            .and_then(|name| shown_name(name).ok())
-            .unwrap_or_else(crate::accounts::guest::any_name),
-        issuer: proven.issuer,
-        subject: proven.subject,
+            .and_then(|name| display_name(name).ok())
+            .unwrap_or_else(crate::accounts::guest::random_name),
+        issuer: verified.issuer,
+        subject: verified.subject,
         session: session.clone(),
         device: device.clone(),
         lasts_ms: state.options.session_ms,
     };
     let failed = |problem: Problem| match problem.code {
-        "blocked" => Failure::Denied("blocked here".into()),
-        code => Failure::Provider(format!("the account's shard: {code}")),
+        "blocked" => LoginError::Denied("blocked here".into()),
+        code => LoginError::Provider(format!("the account's shard: {code}")),
     };
     let turn = 0;
-    let found = state.person(&identity, wish.clone()).await.map_err(failed)?;
+    let found = state
+        .account_command(&identity, command.clone())
+        .await
+        .map_err(failed)?;
     let Some(person) = found.leads.clone() else {
         let person = identity;
-        return Ok(SessionKey { person, session, turn });
+        return Ok(RefreshToken { person, session, turn });
     };
     let enter = Wish::Link(Link::Enter {
         by: identity.clone(),
@@ -242,17 +253,17 @@ async fn sign_in(state: &Arc<State>, proven: Proven, device: String) -> Result<S
         device,
         lasts_ms: state.options.session_ms,
     });
-    match state.person(&person, enter).await {
-        Ok(_) => return Ok(SessionKey { person, session, turn }),
+    match state.account_command(&person, enter).await {
+        Ok(_) => return Ok(RefreshToken { person, session, turn }),
         Err(problem) if problem.code == "no_account" => {}
         Err(problem) => return Err(failed(problem)),
     }
     // The link is dangling: the account was deleted or does not list this identity.
     crate::accounts::identities::release(state, &person, [&identity]).await;
-    let found = state.person(&identity, wish).await.map_err(failed)?;
+    let found = state.account_command(&identity, command).await.map_err(failed)?;
     let own = found.leads.is_none().then_some(identity);
-    let person = own.ok_or_else(|| Failure::Provider("the identity changes at this moment".into()))?;
-    Ok(SessionKey { person, session, turn })
+    let person = own.ok_or_else(|| LoginError::Provider("the identity is being relinked".into()))?;
+    Ok(RefreshToken { person, session, turn })
 }
 
 /// A refresh token.
@@ -277,8 +288,8 @@ pub(crate) struct SessionBody {
     key: String,
 }
 
-pub(crate) fn opened(state: &State, key: &str) -> Result<SessionKey, Problem> {
-    SessionKey::open(&state.seals, key).ok_or_else(|| Problem::edge(EdgeCode::SessionEnded))
+pub(crate) fn parse_refresh_token(state: &AppState, key: &str) -> Result<RefreshToken, Problem> {
+    RefreshToken::decode(&state.signer, key).ok_or_else(|| Problem::edge(EdgeCode::SessionEnded))
 }
 
 /// Exchange a refresh token for an access token and a new refresh token. Reusing an old one ends the session, except
@@ -287,21 +298,21 @@ pub(crate) fn opened(state: &State, key: &str) -> Result<SessionKey, Problem> {
     responses((status = 200, body = SessionBody), (status = 401, body = Problem), (status = 403, body = Problem),
         (status = 429, body = Problem)))]
 pub(crate) async fn refresh(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Json(body): Json<KeyBody>,
 ) -> Result<axum::Json<SessionBody>, Problem> {
-    let held = opened(&state, &body.key)?;
-    state.limit_person(&held.person)?;
-    let wish = Wish::Turn {
-        session: held.session.clone(),
-        turn: held.turn,
+    let refresh_token = parse_refresh_token(&state, &body.key)?;
+    state.limit_user(&refresh_token.person)?;
+    let command = Wish::Turn {
+        session: refresh_token.session.clone(),
+        turn: refresh_token.turn,
         lasts_ms: state.options.session_ms,
     };
-    let person = state.person(&held.person, wish).await?;
+    let person = state.account_command(&refresh_token.person, command).await?;
     let ended = || Problem::edge(EdgeCode::SessionEnded);
-    let turn = person.sessions.get(&held.session).ok_or_else(ended)?.turn;
+    let turn = person.sessions.get(&refresh_token.session).ok_or_else(ended)?.turn;
     let (token, user) = token(&state, &person)?;
-    let key = SessionKey { turn, ..held }.sealed(&state.seals);
+    let key = RefreshToken { turn, ..refresh_token }.encode(&state.signer);
     Ok(axum::Json(SessionBody {
         token,
         expires_at_ms: user.expires_at_ms,
@@ -310,7 +321,7 @@ pub(crate) async fn refresh(
     }))
 }
 
-fn token(state: &State, person: &Person) -> Result<(String, crate::auth::User), Problem> {
+fn token(state: &AppState, person: &Person) -> Result<(String, crate::auth::User), Problem> {
     let (rights, lasts_ms) = (state.rights_of(person), state.options.access_ms);
     let minted = state.tokens.mint_for(&person.id, &person.name, rights, lasts_ms);
     minted.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))
@@ -321,34 +332,36 @@ fn token(state: &State, person: &Person) -> Result<(String, crate::auth::User), 
 #[utoipa::path(post, path = "/api/v1/auth/sign-out", request_body = KeyBody,
     responses((status = 204), (status = 401, body = Problem), (status = 429, body = Problem)))]
 pub(crate) async fn sign_out(
-    FromState(state): FromState<Arc<State>>,
+    State(state): State<Arc<AppState>>,
     Json(body): Json<KeyBody>,
 ) -> Result<StatusCode, Problem> {
-    let held = opened(&state, &body.key)?;
-    state.limit_person(&held.person)?;
-    let session = Some(held.session).filter(|_| !body.everywhere);
-    state.person(&held.person, Wish::SignOut { session }).await?;
+    let refresh_token = parse_refresh_token(&state, &body.key)?;
+    state.limit_user(&refresh_token.person)?;
+    let session = Some(refresh_token.session).filter(|_| !body.everywhere);
+    state
+        .account_command(&refresh_token.person, Wish::SignOut { session })
+        .await?;
     if body.everywhere {
-        state.deny(&held.person);
+        state.revoke_tokens(&refresh_token.person);
     }
     Ok(StatusCode::NO_CONTENT)
 }
 
-fn known<'a>(state: &'a State, id: &str) -> Result<&'a Known, Problem> {
-    let found = state.providers.iter().find(|known| known.id == id);
+fn find_provider<'a>(state: &'a AppState, id: &str) -> Result<&'a ProviderEntry, Problem> {
+    let found = state.providers.iter().find(|entry| entry.id == id);
     found.ok_or_else(|| Problem::edge(EdgeCode::NoSuchPath))
 }
 
-fn failed(provider: &str, back: &str, failure: &Failure, base: &str) -> Response {
-    crate::metrics::sign_in(provider, failure.code());
-    tracing::warn!(provider, %failure, "nobody was signed in");
-    see(
+fn failed(provider: &str, back: &str, failure: &LoginError, base: &str) -> Response {
+    crate::metrics::login_failed(provider, failure.code());
+    tracing::warn!(provider, %failure, "login failed");
+    see_other(
         &format!("{back}#sign-in-failed={}", failure.code()),
-        Some(&cookie_of(base, "", 0)),
+        Some(&flow_cookie(base, "", 0)),
     )
 }
 
-fn see(to: &str, cookie: Option<&str>) -> Response {
+fn see_other(to: &str, cookie: Option<&str>) -> Response {
     let mut response = StatusCode::SEE_OTHER.into_response();
     let headers = response.headers_mut();
     if let Ok(to) = HeaderValue::from_str(to) {
@@ -361,7 +374,7 @@ fn see(to: &str, cookie: Option<&str>) -> Response {
 }
 
 /// `SameSite=Lax`, because the cookie must accompany the provider's cross-site redirect.
-fn cookie_of(base: &str, value: &str, lasts_s: u64) -> String {
+fn flow_cookie(base: &str, value: &str, lasts_s: u64) -> String {
     let secure = secure(base);
     format!("{COOKIE}={value}; Path=/auth; Max-Age={lasts_s}; HttpOnly; SameSite=Lax{secure}")
 }
@@ -370,7 +383,7 @@ fn secure(base: &str) -> &'static str {
     if base.starts_with("https://") { "; Secure" } else { "" }
 }
 
-fn cookie_in(headers: &HeaderMap) -> Option<&str> {
+fn read_flow_cookie(headers: &HeaderMap) -> Option<&str> {
     let all = headers
         .get_all(header::COOKIE)
         .iter()

@@ -9,47 +9,47 @@
 //! identity for a victim's account and lure the victim into submitting it. Without the final token, an attacker could
 //! send a victim through a provider where the victim is logged in, and capture that identity.
 
-use super::{Proven, flow_state::LASTS_MS};
-use crate::auth::signer::Seals;
+use super::{VerifiedIdentity, flow_state::FLOW_TTL_MS};
+use crate::auth::signer::Signer;
 use auction::Id;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 
 const TICKET: &str = "link";
 const PROOF: &str = "linked";
 
-fn fresh(at: &str, now_ms: u64) -> Option<()> {
+fn check_age(at: &str, now_ms: u64) -> Option<()> {
     let age = now_ms.checked_sub(at.parse().ok()?)?;
-    (age <= LASTS_MS).then_some(())
+    (age <= FLOW_TTL_MS).then_some(())
 }
 
 /// Issues a ticket that lets `account` start linking.
-pub(crate) fn ticket(seals: &Seals, account: &Id, now_ms: u64) -> String {
-    seals.seal(TICKET, &format!("{now_ms}.{account}"))
+pub(crate) fn ticket(signer: &Signer, account: &Id, now_ms: u64) -> String {
+    signer.sign(TICKET, &format!("{now_ms}.{account}"))
 }
 
 /// The account of a valid, unexpired ticket.
-pub(crate) fn holder(seals: &Seals, ticket: &str, now_ms: u64) -> Option<Id> {
-    let opened = seals.open(TICKET, ticket)?;
+pub(crate) fn verify_ticket(signer: &Signer, ticket: &str, now_ms: u64) -> Option<Id> {
+    let opened = signer.verify(TICKET, ticket)?;
     let (at, account) = opened.text.split_once('.')?;
-    fresh(at, now_ms)?;
+    check_age(at, now_ms)?;
     Id::parse(account)
 }
 
 /// Issues a proof that the owner of `account` also controls this identity.
-pub(crate) fn proof(seals: &Seals, account: &Id, proven: &Proven, now_ms: u64) -> String {
-    let [issuer, subject] = [&proven.issuer, &proven.subject].map(|text| URL_SAFE_NO_PAD.encode(text));
-    seals.seal(PROOF, &format!("{now_ms}.{account}.{issuer}.{subject}"))
+pub(crate) fn proof(signer: &Signer, account: &Id, verified: &VerifiedIdentity, now_ms: u64) -> String {
+    let [issuer, subject] = [&verified.issuer, &verified.subject].map(|text| URL_SAFE_NO_PAD.encode(text));
+    signer.sign(PROOF, &format!("{now_ms}.{account}.{issuer}.{subject}"))
 }
 
 /// The identity in a valid, unexpired proof for `account`.
-pub(crate) fn proven(seals: &Seals, proof: &str, account: &Id, now_ms: u64) -> Option<Proven> {
-    let opened = seals.open(PROOF, proof)?;
+pub(crate) fn verify_proof(signer: &Signer, proof: &str, account: &Id, now_ms: u64) -> Option<VerifiedIdentity> {
+    let opened = signer.verify(PROOF, proof)?;
     let mut parts = opened.text.split('.');
     let (at, whose, issuer, subject) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
-    fresh(at, now_ms)?;
+    check_age(at, now_ms)?;
     let text = |part: &str| String::from_utf8(URL_SAFE_NO_PAD.decode(part).ok()?).ok();
     (whose == account.as_str()).then_some(())?;
-    Some(Proven {
+    Some(VerifiedIdentity {
         issuer: text(issuer)?,
         subject: text(subject)?,
         name: None,
@@ -64,32 +64,32 @@ mod tests {
 
     #[test]
     fn a_proof_is_good_for_one_account_and_some_minutes() {
-        let seals = |secret: &[u8]| {
-            Seals::new(&Options {
+        let signer = |secret: &[u8]| {
+            Signer::new(&Options {
                 token_secret: Secret::of(secret),
                 ..Options::default()
             })
         };
-        let (ours, theirs) = (seals(b"ours"), seals(b"theirs"));
+        let (ours, theirs) = (signer(b"ours"), signer(b"theirs"));
         let [ann, bob] = ["m-ann", "m-bob"].map(|id| Id::parse(id).unwrap());
-        let eve = Proven {
+        let eve = VerifiedIdentity {
             issuer: "https://id.example/x.y".into(),
             subject: "이브.1".into(),
             name: None,
         };
         let (ticket, proof) = (ticket(&ours, &ann, 5), proof(&ours, &ann, &eve, 5));
-        let late = 6 + LASTS_MS;
-        assert_eq!(holder(&ours, &ticket, late - 1), Some(ann.clone()));
-        assert_eq!(proven(&ours, &proof, &ann, late - 1), Some(eve));
-        for (what, seals, text, account, now) in [
+        let late = 6 + FLOW_TTL_MS;
+        assert_eq!(verify_ticket(&ours, &ticket, late - 1), Some(ann.clone()));
+        assert_eq!(verify_proof(&ours, &proof, &ann, late - 1), Some(eve));
+        for (what, signer, text, account, now) in [
             ("too late", &ours, &proof, &ann, late),
             ("another account's", &ours, &proof, &bob, 5),
             ("another cluster's", &theirs, &proof, &ann, 5),
             ("a ticket", &ours, &ticket, &ann, 5),
         ] {
-            assert_eq!(proven(seals, text, account, now), None, "{what}");
+            assert_eq!(verify_proof(signer, text, account, now), None, "{what}");
         }
-        assert_eq!(holder(&ours, &ticket, late), None);
-        assert_eq!(holder(&ours, &proof, 5), None, "a proof is no ticket");
+        assert_eq!(verify_ticket(&ours, &ticket, late), None);
+        assert_eq!(verify_ticket(&ours, &proof, 5), None, "a proof is no ticket");
     }
 }

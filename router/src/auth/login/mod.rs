@@ -23,18 +23,18 @@ pub(crate) mod oidc;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use oidc::escaped;
+pub(crate) use oidc::percent_encode;
 
 use async_trait::async_trait;
 use auction::Id;
-use flow_state::Attempt;
+use flow_state::LoginFlow;
 use std::{fmt, sync::Arc, time::Duration};
 
 /// A string that is redacted in `Debug` output.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Hidden(pub String);
+pub struct SecretString(pub String);
 
-impl fmt::Debug for Hidden {
+impl fmt::Debug for SecretString {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Hidden(..)")
     }
@@ -48,16 +48,16 @@ pub struct ProviderOptions {
     /// The label of the login button.
     pub label: String,
     /// The protocol and its endpoints.
-    pub speaks: Speaks,
+    pub speaks: LoginProtocol,
     /// The OAuth client id.
     pub client: String,
     /// The OAuth client secret. Empty for a public client that relies on PKCE alone.
-    pub secret: Hidden,
+    pub secret: SecretString,
 }
 
 /// An identity provider's protocol.
 #[derive(Clone, Debug)]
-pub enum Speaks {
+pub enum LoginProtocol {
     /// OpenID Connect, configured by the issuer's discovery document.
     Oidc {
         /// The issuer URL, exactly as it appears in ID tokens.
@@ -76,13 +76,13 @@ pub enum Speaks {
 
 /// An identity that a provider has authenticated.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Proven {
+pub(crate) struct VerifiedIdentity {
     pub(crate) issuer: String,
     pub(crate) subject: String,
     pub(crate) name: Option<String>,
 }
 
-impl Proven {
+impl VerifiedIdentity {
     /// The account id, a hash of issuer and subject.
     pub(crate) fn id(&self) -> Option<Id> {
         let mut hash = ring::digest::Context::new(&ring::digest::SHA256);
@@ -96,25 +96,25 @@ impl Proven {
 
 /// Why a login failed. The user gets the code, and the log gets the message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Failure {
+pub(crate) enum LoginError {
     /// The user or the provider denied the request.
     #[error("the provider refused: {0}")]
     Denied(String),
     /// The provider is unreachable or sent an invalid response.
-    #[error("the provider can't be used: {0}")]
+    #[error("provider error: {0}")]
     Provider(String),
     /// The response failed validation or belongs to another flow.
-    #[error("not proven: {0}")]
+    #[error("validation failed: {0}")]
     Unproven(&'static str),
 }
 
-impl Failure {
+impl LoginError {
     /// The error code for the page.
     pub(crate) fn code(&self) -> &'static str {
         match self {
-            Failure::Denied(_) => "denied",
-            Failure::Provider(_) => "provider",
-            Failure::Unproven(_) => "unproven",
+            LoginError::Denied(_) => "denied",
+            LoginError::Provider(_) => "provider",
+            LoginError::Unproven(_) => "unproven",
         }
     }
 }
@@ -123,43 +123,48 @@ impl Failure {
 #[async_trait]
 pub(crate) trait Provider: Send + Sync {
     /// The authorization URL to redirect the browser to.
-    async fn ask(&self, attempt: &Attempt, hint: Option<&str>) -> Result<String, Failure>;
+    async fn authorization_url(&self, flow: &LoginFlow, hint: Option<&str>) -> Result<String, LoginError>;
     /// Exchanges an authorization code for an identity. `issuer` is the callback's `iss` parameter (RFC 9207).
-    async fn prove(&self, attempt: &Attempt, code: &str, issuer: Option<&str>) -> Result<Proven, Failure>;
+    async fn exchange_code(
+        &self,
+        flow: &LoginFlow,
+        code: &str,
+        issuer: Option<&str>,
+    ) -> Result<VerifiedIdentity, LoginError>;
     /// Checks that the provider is reachable, if its protocol allows that.
-    async fn answers(&self) -> Result<(), Failure> {
+    async fn probe(&self) -> Result<(), LoginError> {
         Ok(())
     }
 }
 
 /// A configured provider.
-pub(crate) struct Known {
+pub(crate) struct ProviderEntry {
     pub(crate) id: String,
     pub(crate) label: String,
     pub(crate) provider: Arc<dyn Provider>,
 }
 
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Builds the configured providers.
-pub(crate) fn providers(options: &[ProviderOptions]) -> Vec<Known> {
+pub(crate) fn providers(options: &[ProviderOptions]) -> Vec<ProviderEntry> {
     if options.is_empty() {
         return Vec::new();
     }
-    let wire = match client::Wire::new(PATIENCE) {
-        Ok(wire) => wire,
+    let http = match client::HttpClient::new(REQUEST_TIMEOUT) {
+        Ok(http) => http,
         Err(error) => {
-            tracing::error!(%error, "no way out to providers: nobody can sign in by them");
+            tracing::error!(%error, "failed to create the HTTP client; identity providers are disabled");
             return Vec::new();
         }
     };
-    let known = |one: &ProviderOptions| Known {
-        id: one.id.clone(),
-        label: one.label.clone(),
-        provider: match &one.speaks {
-            Speaks::Oidc { issuer, scope } => Arc::new(oidc::Oidc::new(wire.clone(), issuer, scope, one)),
-            Speaks::Naver { login, api } => Arc::new(naver::Naver::new(wire.clone(), login, api, one)),
+    let entry = |config: &ProviderOptions| ProviderEntry {
+        id: config.id.clone(),
+        label: config.label.clone(),
+        provider: match &config.speaks {
+            LoginProtocol::Oidc { issuer, scope } => Arc::new(oidc::Oidc::new(http.clone(), issuer, scope, config)),
+            LoginProtocol::Naver { login, api } => Arc::new(naver::Naver::new(http.clone(), login, api, config)),
         },
     };
-    options.iter().map(known).collect()
+    options.iter().map(entry).collect()
 }

@@ -3,10 +3,10 @@
 //! The access token is trustworthy because the edge fetches it directly over TLS. It never passes through the browser.
 
 use super::{
-    Failure, Hidden, Proven, Provider, ProviderOptions,
-    client::{Wire, answer},
-    flow_state::Attempt,
-    oidc::{form_of, with_query},
+    LoginError, Provider, ProviderOptions, SecretString, VerifiedIdentity,
+    client::{HttpClient, fetch_json},
+    flow_state::LoginFlow,
+    oidc::{form_encode, with_query},
 };
 use async_trait::async_trait;
 use serde::Deserialize;
@@ -14,14 +14,14 @@ use serde::Deserialize;
 /// Used as the issuer, because Naver defines none.
 const ISSUER: &str = "https://nid.naver.com";
 /// The `resultcode` of a successful profile response.
-const GOOD: &str = "00";
+const RESULT_OK: &str = "00";
 
 pub(crate) struct Naver {
-    wire: Wire,
+    http: HttpClient,
     login: String,
     api: String,
     client: String,
-    secret: Hidden,
+    secret: SecretString,
 }
 
 #[derive(Deserialize)]
@@ -45,9 +45,9 @@ struct Profile {
 }
 
 impl Naver {
-    pub(super) fn new(wire: Wire, login: &str, api: &str, options: &ProviderOptions) -> Naver {
+    pub(super) fn new(http: HttpClient, login: &str, api: &str, options: &ProviderOptions) -> Naver {
         Naver {
-            wire,
+            http,
             login: login.into(),
             api: api.into(),
             client: options.client.clone(),
@@ -58,42 +58,47 @@ impl Naver {
 
 #[async_trait]
 impl Provider for Naver {
-    async fn ask(&self, attempt: &Attempt, _hint: Option<&str>) -> Result<String, Failure> {
+    async fn authorization_url(&self, flow: &LoginFlow, _hint: Option<&str>) -> Result<String, LoginError> {
         let query = [
             ("response_type", "code"),
             ("client_id", &*self.client),
-            ("redirect_uri", &attempt.redirect),
-            ("state", &attempt.state),
+            ("redirect_uri", &flow.redirect),
+            ("state", &flow.state),
         ];
         with_query(&format!("{}/oauth2.0/authorize", self.login), &query)
     }
 
-    async fn prove(&self, attempt: &Attempt, code: &str, _issuer: Option<&str>) -> Result<Proven, Failure> {
-        let form = form_of(&[
+    async fn exchange_code(
+        &self,
+        flow: &LoginFlow,
+        code: &str,
+        _issuer: Option<&str>,
+    ) -> Result<VerifiedIdentity, LoginError> {
+        let form = form_encode(&[
             ("grant_type", "authorization_code"),
             ("client_id", &self.client),
             ("client_secret", &self.secret.0),
             ("code", code),
-            ("state", &attempt.state),
+            ("state", &flow.state),
         ]);
-        let request = self.wire.post(&format!("{}/oauth2.0/token", self.login));
+        let request = self.http.post(&format!("{}/oauth2.0/token", self.login));
         let request = request
             .header("content-type", "application/x-www-form-urlencoded")
             .body(form);
-        let tokens: Tokens = answer(request).await?;
+        let tokens: Tokens = fetch_json(request).await?;
         let token = tokens.access_token.ok_or_else(|| {
-            let word: String = tokens.error.unwrap_or_default().chars().take(64).collect();
-            Failure::Denied(word.escape_default().to_string())
+            let message: String = tokens.error.unwrap_or_default().chars().take(64).collect();
+            LoginError::Denied(message.escape_default().to_string())
         })?;
-        let profile = self.wire.get(&format!("{}/v1/nid/me", self.api)).bearer_auth(token);
-        let envelope: Envelope = answer(profile).await?;
+        let profile = self.http.get(&format!("{}/v1/nid/me", self.api)).bearer_auth(token);
+        let envelope: Envelope = fetch_json(profile).await?;
         match envelope.response {
-            Some(profile) if envelope.resultcode == GOOD && !profile.id.is_empty() => Ok(Proven {
+            Some(profile) if envelope.resultcode == RESULT_OK && !profile.id.is_empty() => Ok(VerifiedIdentity {
                 issuer: ISSUER.into(),
                 subject: profile.id,
                 name: profile.nickname.or(profile.name),
             }),
-            _ => Err(Failure::Unproven("a profile without a person")),
+            _ => Err(LoginError::Unproven("invalid profile response")),
         }
     }
 }

@@ -5,9 +5,9 @@
 //! Cached keys stay valid while the issuer is slow or down.
 
 use super::{
-    Failure, Hidden, Proven, Provider, ProviderOptions,
-    client::{Wire, answer},
-    flow_state::Attempt,
+    LoginError, Provider, ProviderOptions, SecretString, VerifiedIdentity,
+    client::{HttpClient, fetch_json},
+    flow_state::LoginFlow,
 };
 use arc_swap::ArcSwapOption;
 use async_trait::async_trait;
@@ -19,10 +19,10 @@ use serde::Deserialize;
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::Mutex, time::Instant};
 
-const FRESH: Duration = Duration::from_secs(3_600);
-const AGAIN: Duration = Duration::from_secs(10);
+const METADATA_TTL: Duration = Duration::from_secs(3_600);
+const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 /// Accepted signature algorithms. `none` and HMAC are excluded.
-const SIGNED_BY: [Algorithm; 3] = [Algorithm::RS256, Algorithm::ES256, Algorithm::EdDSA];
+const ALGORITHMS: [Algorithm; 3] = [Algorithm::RS256, Algorithm::ES256, Algorithm::EdDSA];
 /// Tolerated clock skew.
 const LEEWAY_S: u64 = 60;
 /// From OpenID Connect Core, section 2.
@@ -31,28 +31,28 @@ const SUBJECT_MAX: usize = 255;
 pub(crate) struct Oidc {
     issuer: Arc<Issuer>,
     client: String,
-    secret: Hidden,
+    secret: SecretString,
     scope: String,
 }
 
 /// An issuer and its cached metadata.
 struct Issuer {
-    wire: Wire,
+    http: HttpClient,
     name: String,
-    found: ArcSwapOption<Found>,
+    metadata: ArcSwapOption<Metadata>,
     /// Time of the last fetch. Locked during a fetch, so that only one runs.
-    looked: Mutex<Option<Instant>>,
+    last_fetch: Mutex<Option<Instant>>,
 }
 
-struct Found {
+struct Metadata {
     at: Instant,
-    places: Places,
+    discovery: DiscoveryDocument,
     keys: JwkSet,
 }
 
 /// The fields of the discovery document that the edge uses.
 #[derive(Deserialize)]
-struct Places {
+struct DiscoveryDocument {
     issuer: String,
     authorization_endpoint: String,
     token_endpoint: String,
@@ -80,51 +80,51 @@ struct Claims {
 }
 
 impl Issuer {
-    async fn places(&self) -> Result<Places, Failure> {
+    async fn discovery(&self) -> Result<DiscoveryDocument, LoginError> {
         let document = format!("{}/.well-known/openid-configuration", self.name.trim_end_matches('/'));
-        answer(self.wire.get(&document)).await
+        fetch_json(self.http.get(&document)).await
     }
 
-    async fn fetch(&self) -> Result<Found, Failure> {
-        let places = self.places().await?;
-        if places.issuer != self.name {
-            return Err(Failure::Unproven("the discovery document is another issuer's"));
+    async fn fetch(&self) -> Result<Metadata, LoginError> {
+        let discovery = self.discovery().await?;
+        if discovery.issuer != self.name {
+            return Err(LoginError::Unproven("issuer mismatch in the discovery document"));
         }
-        let keys = answer(self.wire.get(&places.jwks_uri)).await?;
-        Ok(Found {
+        let keys = fetch_json(self.http.get(&discovery.jwks_uri)).await?;
+        Ok(Metadata {
             at: Instant::now(),
-            places,
+            discovery,
             keys,
         })
     }
 
     /// Fetches the metadata unless that was tried recently, and returns the latest known version.
-    async fn look(self: Arc<Issuer>) -> Result<Arc<Found>, Failure> {
-        let mut looked = self.looked.lock().await;
-        if looked.is_none_or(|at| at.elapsed() >= AGAIN) {
+    async fn refresh_metadata(self: Arc<Issuer>) -> Result<Arc<Metadata>, LoginError> {
+        let mut last_fetch = self.last_fetch.lock().await;
+        if last_fetch.is_none_or(|at| at.elapsed() >= MIN_REFRESH_INTERVAL) {
             let fetched = self.fetch().await;
-            *looked = Some(Instant::now());
+            *last_fetch = Some(Instant::now());
             match fetched {
-                Ok(found) => self.found.store(Some(Arc::new(found))),
+                Ok(metadata) => self.metadata.store(Some(Arc::new(metadata))),
                 Err(failure) => {
-                    tracing::warn!(issuer = self.name, %failure, "an issuer's keys don't come: those that are known stay good");
+                    tracing::warn!(issuer = self.name, %failure, "failed to fetch an issuer's keys; cached keys stay valid");
                 }
             }
         }
-        let none = || Failure::Provider("its keys don't come".into());
-        self.found.load_full().ok_or_else(none)
+        let none = || LoginError::Provider("failed to fetch its keys".into());
+        self.metadata.load_full().ok_or_else(none)
     }
 }
 
 impl Oidc {
-    pub(super) fn new(wire: Wire, issuer: &str, scope: &str, options: &ProviderOptions) -> Oidc {
+    pub(super) fn new(http: HttpClient, issuer: &str, scope: &str, options: &ProviderOptions) -> Oidc {
         crate::auth::install();
         Oidc {
             issuer: Arc::new(Issuer {
-                wire,
+                http,
                 name: issuer.into(),
-                found: ArcSwapOption::empty(),
-                looked: Mutex::new(None),
+                metadata: ArcSwapOption::empty(),
+                last_fetch: Mutex::new(None),
             }),
             client: options.client.clone(),
             secret: options.secret.clone(),
@@ -133,25 +133,25 @@ impl Oidc {
     }
 
     /// Returns the issuer's metadata. `refresh` bypasses the cache.
-    async fn found(&self, lacks: bool) -> Result<Arc<Found>, Failure> {
-        let known = self.issuer.found.load_full().filter(|_| !lacks);
-        if let Some(found) = known.as_ref().filter(|found| found.at.elapsed() < FRESH) {
-            return Ok(found.clone());
+    async fn metadata(&self, refresh: bool) -> Result<Arc<Metadata>, LoginError> {
+        let cached = self.issuer.metadata.load_full().filter(|_| !refresh);
+        if let Some(metadata) = cached.as_ref().filter(|metadata| metadata.at.elapsed() < METADATA_TTL) {
+            return Ok(metadata.clone());
         }
         // A separate task, so that one cancelled request does not abort the fetch for other waiters.
-        let look = tokio::spawn(self.issuer.clone().look());
-        match known {
+        let task = tokio::spawn(self.issuer.clone().refresh_metadata());
+        match cached {
             // Serve stale metadata while it is revalidated.
-            Some(found) => Ok(found),
-            None => look.await.map_err(|error| Failure::Provider(error.to_string()))?,
+            Some(metadata) => Ok(metadata),
+            None => task.await.map_err(|error| LoginError::Provider(error.to_string()))?,
         }
     }
 
     /// The key with this id, or the issuer's only key if the token names none.
-    async fn key(&self, kid: Option<&str>) -> Result<Jwk, Failure> {
-        for lacks in [false, true] {
-            let found = self.found(lacks).await?;
-            let keys = &found.keys;
+    async fn key(&self, kid: Option<&str>) -> Result<Jwk, LoginError> {
+        for refresh in [false, true] {
+            let metadata = self.metadata(refresh).await?;
+            let keys = &metadata.keys;
             let key = match kid {
                 Some(kid) => keys.find(kid),
                 None => keys.keys.first().filter(|_| keys.keys.len() == 1),
@@ -160,36 +160,36 @@ impl Oidc {
                 return Ok(key.clone());
             }
         }
-        Err(Failure::Unproven("signed by no key of the issuer's"))
+        Err(LoginError::Unproven("unknown signing key"))
     }
 
-    async fn claims(&self, token: &str, attempt: &Attempt) -> Result<Claims, Failure> {
-        let header = jsonwebtoken::decode_header(token).map_err(|_| Failure::Unproven("no token"))?;
-        if !SIGNED_BY.contains(&header.alg) {
-            return Err(Failure::Unproven("signed in no way that is believed"));
+    async fn claims(&self, token: &str, flow: &LoginFlow) -> Result<Claims, LoginError> {
+        let header = jsonwebtoken::decode_header(token).map_err(|_| LoginError::Unproven("malformed ID token"))?;
+        if !ALGORITHMS.contains(&header.alg) {
+            return Err(LoginError::Unproven("unsupported signature algorithm"));
         }
         let key = self.key(header.kid.as_deref()).await?;
-        let key = DecodingKey::from_jwk(&key).map_err(|_| Failure::Unproven("a key that can't be used"))?;
-        let mut rules = Validation::new(header.alg);
-        rules.set_issuer(&[&self.issuer.name]);
-        rules.set_audience(&[&self.client]);
-        rules.set_required_spec_claims(&["exp", "iss", "aud", "sub"]);
-        rules.leeway = LEEWAY_S;
-        rules.validate_nbf = true;
-        let claims = jsonwebtoken::decode::<Claims>(token, &key, &rules)
-            .map_err(|error| Failure::Unproven(crate::auth::why_not(&error)))?
+        let key = DecodingKey::from_jwk(&key).map_err(|_| LoginError::Unproven("unusable signing key"))?;
+        let mut validation = Validation::new(header.alg);
+        validation.set_issuer(&[&self.issuer.name]);
+        validation.set_audience(&[&self.client]);
+        validation.set_required_spec_claims(&["exp", "iss", "aud", "sub"]);
+        validation.leeway = LEEWAY_S;
+        validation.validate_nbf = true;
+        let claims = jsonwebtoken::decode::<Claims>(token, &key, &validation)
+            .map_err(|error| LoginError::Unproven(crate::auth::describe_jwt_error(&error)))?
             .claims;
         let several = claims.aud.as_array().is_some_and(|all| all.len() > 1);
         match &claims.azp {
-            Some(azp) if *azp != self.client => return Err(Failure::Unproven("made for another client")),
-            None if several => return Err(Failure::Unproven("made for several, and for nobody by name")),
+            Some(azp) if *azp != self.client => return Err(LoginError::Unproven("azp mismatch")),
+            None if several => return Err(LoginError::Unproven("multiple audiences without azp")),
             _ => {}
         }
-        if claims.nonce.as_deref() != Some(&attempt.nonce) {
-            return Err(Failure::Unproven("made for another attempt"));
+        if claims.nonce.as_deref() != Some(&flow.nonce) {
+            return Err(LoginError::Unproven("nonce mismatch"));
         }
         if claims.sub.is_empty() || claims.sub.len() > SUBJECT_MAX {
-            return Err(Failure::Unproven("no subject"));
+            return Err(LoginError::Unproven("no subject"));
         }
         Ok(claims)
     }
@@ -197,42 +197,49 @@ impl Oidc {
 
 #[async_trait]
 impl Provider for Oidc {
-    async fn ask(&self, attempt: &Attempt, hint: Option<&str>) -> Result<String, Failure> {
-        let found = self.found(false).await?;
-        let challenge = attempt.challenge();
+    async fn authorization_url(&self, flow: &LoginFlow, hint: Option<&str>) -> Result<String, LoginError> {
+        let metadata = self.metadata(false).await?;
+        let challenge = flow.challenge();
         let mut query = vec![
             ("response_type", "code"),
             ("client_id", &self.client),
-            ("redirect_uri", &attempt.redirect),
+            ("redirect_uri", &flow.redirect),
             ("scope", &self.scope),
-            ("state", &attempt.state),
-            ("nonce", &attempt.nonce),
+            ("state", &flow.state),
+            ("nonce", &flow.nonce),
             ("code_challenge", &challenge),
             ("code_challenge_method", "S256"),
         ];
         query.extend(hint.map(|hint| ("login_hint", hint)));
-        with_query(&found.places.authorization_endpoint, &query)
+        with_query(&metadata.discovery.authorization_endpoint, &query)
     }
 
-    async fn prove(&self, attempt: &Attempt, code: &str, issuer: Option<&str>) -> Result<Proven, Failure> {
-        let found = self.found(false).await?;
-        let places = &found.places;
+    async fn exchange_code(
+        &self,
+        flow: &LoginFlow,
+        code: &str,
+        issuer: Option<&str>,
+    ) -> Result<VerifiedIdentity, LoginError> {
+        let metadata = self.metadata(false).await?;
+        let discovery = &metadata.discovery;
         // Prevents a mix-up attack, in which one issuer's code is sent to another.
         match issuer {
-            Some(issuer) if issuer != self.issuer.name => return Err(Failure::Unproven("sent back by another issuer")),
-            None if places.authorization_response_iss_parameter_supported => {
-                return Err(Failure::Unproven("nobody says who sent the browser back"));
+            Some(issuer) if issuer != self.issuer.name => {
+                return Err(LoginError::Unproven("issuer mismatch in the callback"));
+            }
+            None if discovery.authorization_response_iss_parameter_supported => {
+                return Err(LoginError::Unproven("the callback has no iss parameter"));
             }
             _ => {}
         }
         let mut form = vec![
             ("grant_type", "authorization_code"),
             ("code", code),
-            ("redirect_uri", &attempt.redirect),
-            ("code_verifier", &attempt.verifier),
+            ("redirect_uri", &flow.redirect),
+            ("code_verifier", &flow.verifier),
         ];
-        let mut request = self.issuer.wire.post(&places.token_endpoint);
-        let methods = places.token_endpoint_auth_methods_supported.as_ref();
+        let mut request = self.issuer.http.post(&discovery.token_endpoint);
+        let methods = discovery.token_endpoint_auth_methods_supported.as_ref();
         let takes_header = methods.is_none_or(|all| all.iter().any(|method| method == "client_secret_basic"));
         if self.secret.0.is_empty() {
             form.push(("client_id", &self.client));
@@ -240,44 +247,46 @@ impl Provider for Oidc {
             form.extend([("client_id", &*self.client), ("client_secret", &*self.secret.0)]);
         } else {
             // The credentials are form-encoded first (RFC 6749, section 2.3.1).
-            request = request.basic_auth(escaped(&self.client), Some(escaped(&self.secret.0)));
+            request = request.basic_auth(percent_encode(&self.client), Some(percent_encode(&self.secret.0)));
         }
         let request = request
             .header("content-type", "application/x-www-form-urlencoded")
-            .body(form_of(&form));
-        let tokens: Tokens = answer(request).await?;
-        let claims = self.claims(&tokens.id_token, attempt).await?;
-        Ok(Proven {
+            .body(form_encode(&form));
+        let tokens: Tokens = fetch_json(request).await?;
+        let claims = self.claims(&tokens.id_token, flow).await?;
+        Ok(VerifiedIdentity {
             issuer: self.issuer.name.clone(),
             subject: claims.sub,
             name: claims.name.or(claims.nickname).or(claims.preferred_username),
         })
     }
 
-    async fn answers(&self) -> Result<(), Failure> {
-        self.issuer.places().await.map(drop)
+    async fn probe(&self) -> Result<(), LoginError> {
+        self.issuer.discovery().await.map(drop)
     }
 }
 
 /// Appends query parameters to a URL, which may already have some.
-pub(super) fn with_query(address: &str, query: &[(&str, &str)]) -> Result<String, Failure> {
-    if !address.starts_with("https://") && !address.starts_with("http://") {
-        return Err(Failure::Provider("an address that is none".into()));
+pub(super) fn with_query(url: &str, query: &[(&str, &str)]) -> Result<String, LoginError> {
+    if !url.starts_with("https://") && !url.starts_with("http://") {
+        return Err(LoginError::Provider("invalid endpoint URL".into()));
     }
-    let mark = if address.contains('?') { '&' } else { '?' };
-    Ok(format!("{address}{mark}{}", form_of(query)))
+    let mark = if url.contains('?') { '&' } else { '?' };
+    Ok(format!("{url}{mark}{}", form_encode(query)))
 }
 
-pub(super) fn form_of(pairs: &[(&str, &str)]) -> String {
-    let pairs = pairs.iter().map(|(name, value)| format!("{name}={}", escaped(value)));
+pub(super) fn form_encode(pairs: &[(&str, &str)]) -> String {
+    let pairs = pairs
+        .iter()
+        .map(|(name, value)| format!("{name}={}", percent_encode(value)));
     pairs.collect::<Vec<_>>().join("&")
 }
 
 /// Percent-encodes everything but unreserved characters (RFC 3986).
-pub(crate) fn escaped(text: &str) -> String {
-    let letter = |byte: u8| match byte {
+pub(crate) fn percent_encode(text: &str) -> String {
+    let encode = |byte: u8| match byte {
         b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => char::from(byte).to_string(),
         _ => format!("%{byte:02X}"),
     };
-    text.bytes().map(letter).collect()
+    text.bytes().map(encode).collect()
 }

@@ -2,11 +2,11 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use super::{
-    Failure, Hidden, Provider as _, ProviderOptions, Speaks, client::Wire, flow_state::Attempt, naver::Naver,
-    oidc::Oidc,
+    LoginError, LoginProtocol, Provider as _, ProviderOptions, SecretString, client::HttpClient, flow_state::LoginFlow,
+    naver::Naver, oidc::Oidc,
 };
 use crate::{
-    auth::{signer::Seals, wall_ms},
+    auth::{signer::Signer, wall_ms},
     options::Options,
 };
 use axum::{
@@ -34,21 +34,21 @@ use std::{
 use testkit::timing;
 use tokio::time;
 
-type Answer = Arc<dyn Fn() -> Response + Send + Sync>;
+type Responder = Arc<dyn Fn() -> Response + Send + Sync>;
 
 /// The mock's next responses.
 #[derive(Clone)]
-struct Says {
+struct Responses {
     discovery: Value,
-    keys: Answer,
-    token: Answer,
+    keys: Responder,
+    token: Responder,
 }
 
 /// A provider on a loopback socket that records its last token request.
-struct Liar {
+struct MockProvider {
     url: String,
-    says: Arc<Mutex<Says>>,
-    asked: Arc<Mutex<HashMap<String, String>>>,
+    responses: Arc<Mutex<Responses>>,
+    requests: Arc<Mutex<HashMap<String, String>>>,
 }
 
 fn key(seed: u8) -> Ed25519KeyPair {
@@ -66,39 +66,43 @@ fn tokens(id_token: String) -> Response {
     Json(json!({"access_token": "a", "token_type": "Bearer", "id_token": id_token})).into_response()
 }
 
-impl Liar {
-    async fn start() -> Liar {
+impl MockProvider {
+    async fn start() -> MockProvider {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let says = Arc::new(Mutex::new(honest(&url)));
-        let asked = Arc::new(Mutex::default());
-        let state = (says.clone(), asked.clone());
-        type Both = State<(Arc<Mutex<Says>>, Arc<Mutex<HashMap<String, String>>>)>;
+        let responses = Arc::new(Mutex::new(valid_responses(&url)));
+        let requests = Arc::new(Mutex::default());
+        let state = (responses.clone(), requests.clone());
+        type Both = State<(Arc<Mutex<Responses>>, Arc<Mutex<HashMap<String, String>>>)>;
         let app = Router::new()
             .route(
                 "/.well-known/openid-configuration",
-                get(async |State((says, _)): Both| Json(says.lock().discovery.clone())),
+                get(async |State((responses, _)): Both| Json(responses.lock().discovery.clone())),
             )
             .route(
                 "/keys",
-                get(async |State((says, _)): Both| {
-                    let keys = says.lock().keys.clone();
+                get(async |State((responses, _)): Both| {
+                    let keys = responses.lock().keys.clone();
                     keys()
                 }),
             )
             .route(
                 "/token",
                 post(
-                    async |State((says, asked)): Both, Form(form): Form<HashMap<String, String>>| {
-                        *asked.lock() = form;
-                        let token = says.lock().token.clone();
+                    async |State((responses, requests)): Both, Form(form): Form<HashMap<String, String>>| {
+                        *requests.lock() = form;
+                        let token = responses.lock().token.clone();
                         token()
                     },
                 ),
             )
             .with_state(state);
         tokio::spawn(async move { axum::serve(listener, app).await });
-        Liar { url, says, asked }
+        MockProvider {
+            url,
+            responses,
+            requests,
+        }
     }
 
     fn oidc(&self) -> Oidc {
@@ -107,7 +111,7 @@ impl Liar {
 
     fn oidc_with_timeout(&self, timeout: Duration) -> Oidc {
         Oidc::new(
-            Wire::new(timeout).unwrap(),
+            HttpClient::new(timeout).unwrap(),
             &self.url,
             "openid profile",
             &client(&self.url),
@@ -119,12 +123,12 @@ fn client(issuer: &str) -> ProviderOptions {
     ProviderOptions {
         id: "x".into(),
         label: "X".into(),
-        speaks: Speaks::Oidc {
+        speaks: LoginProtocol::Oidc {
             issuer: issuer.into(),
             scope: "openid profile".into(),
         },
         client: "us".into(),
-        secret: Hidden("s e+cret".into()),
+        secret: SecretString("s e+cret".into()),
     }
 }
 
@@ -133,8 +137,8 @@ fn jwk(kid: &str, seed: u8) -> Value {
     json!({"kty": "OKP", "crv": "Ed25519", "kid": kid, "alg": "EdDSA", "use": "sig", "x": x})
 }
 
-fn honest(url: &str) -> Says {
-    Says {
+fn valid_responses(url: &str) -> Responses {
+    Responses {
         discovery: json!({
             "issuer": url, "authorization_endpoint": format!("{url}/authorize?x=1"), "token_endpoint": format!("{url}/token"),
             "jwks_uri": format!("{url}/keys"),
@@ -144,33 +148,33 @@ fn honest(url: &str) -> Says {
     }
 }
 
-fn attempt() -> Attempt {
-    let seals = Seals::new(&Options::default());
-    Attempt::begin(&seals, "x", "/", "http://us/auth/x/callback", None, wall_ms(), [3; 16])
+fn flow() -> LoginFlow {
+    let signer = Signer::new(&Options::default());
+    LoginFlow::begin(&signer, "x", "/", "http://us/auth/x/callback", None, wall_ms(), [3; 16])
         .unwrap()
         .0
 }
 
-fn claims(url: &str, attempt: &Attempt) -> Value {
+fn claims(url: &str, flow: &LoginFlow) -> Value {
     let now = wall_ms() / 1_000;
-    json!({"iss": url, "aud": "us", "sub": "ann", "nonce": attempt.nonce, "iat": now, "exp": now + 300, "name": "Ann"})
+    json!({"iss": url, "aud": "us", "sub": "ann", "nonce": flow.nonce, "iat": now, "exp": now + 300, "name": "Ann"})
 }
 
 #[tokio::test]
-async fn an_honest_provider_proves_somebody_and_is_told_what_it_must_be() {
-    let liar = Liar::start().await;
-    let (oidc, attempt) = (liar.oidc(), attempt());
-    let address = oidc.ask(&attempt, Some("ann@example.com")).await.unwrap();
-    let query = address.strip_prefix(&format!("{}/authorize?x=1&", liar.url)).unwrap();
+async fn a_valid_flow_sends_the_required_parameters_and_yields_an_identity() {
+    let mock = MockProvider::start().await;
+    let (oidc, flow) = (mock.oidc(), flow());
+    let address = oidc.authorization_url(&flow, Some("ann@example.com")).await.unwrap();
+    let query = address.strip_prefix(&format!("{}/authorize?x=1&", mock.url)).unwrap();
     let sent: HashMap<&str, &str> = query.split('&').filter_map(|pair| pair.split_once('=')).collect();
-    let challenge = attempt.challenge();
+    let challenge = flow.challenge();
     for (name, value) in [
         ("response_type", "code"),
         ("client_id", "us"),
         ("redirect_uri", "http%3A%2F%2Fus%2Fauth%2Fx%2Fcallback"),
         ("scope", "openid%20profile"),
-        ("state", &attempt.state),
-        ("nonce", &attempt.nonce),
+        ("state", &flow.state),
+        ("nonce", &flow.nonce),
         ("code_challenge", &challenge),
         ("code_challenge_method", "S256"),
         ("login_hint", "ann%40example.com"),
@@ -180,47 +184,54 @@ async fn an_honest_provider_proves_somebody_and_is_told_what_it_must_be() {
     let token = signed(
         &key(2),
         &json!({"alg": "EdDSA", "kid": "two"}),
-        &claims(&liar.url, &attempt),
+        &claims(&mock.url, &flow),
     );
-    liar.says.lock().token = Arc::new(move || tokens(token.clone()));
-    let proven = oidc.prove(&attempt, "c0de", None).await.unwrap();
+    mock.responses.lock().token = Arc::new(move || tokens(token.clone()));
+    let verified = oidc.exchange_code(&flow, "c0de", None).await.unwrap();
     assert_eq!(
-        (proven.issuer.as_str(), proven.subject.as_str(), proven.name.as_deref()),
-        (&*liar.url, "ann", Some("Ann"))
+        (
+            verified.issuer.as_str(),
+            verified.subject.as_str(),
+            verified.name.as_deref()
+        ),
+        (&*mock.url, "ann", Some("Ann"))
     );
-    let asked = liar.asked.lock().clone();
+    let requests = mock.requests.lock().clone();
     assert_eq!(
-        (asked["code"].as_str(), &asked["code_verifier"]),
-        ("c0de", &attempt.verifier)
+        (requests["code"].as_str(), &requests["code_verifier"]),
+        ("c0de", &flow.verifier)
     );
-    assert!(!asked.contains_key("client_secret"), "it goes in the header");
+    assert!(!requests.contains_key("client_secret"), "it goes in the header");
     // If the issuer does not support Basic authentication, the secret goes in the form.
-    liar.says.lock().discovery["token_endpoint_auth_methods_supported"] = json!(["client_secret_post"]);
-    liar.oidc().prove(&attempt, "c0de", None).await.unwrap();
-    let asked = liar.asked.lock().clone();
-    assert_eq!((&*asked["client_id"], &*asked["client_secret"]), ("us", "s e+cret"));
-    let other = super::Proven {
+    mock.responses.lock().discovery["token_endpoint_auth_methods_supported"] = json!(["client_secret_post"]);
+    mock.oidc().exchange_code(&flow, "c0de", None).await.unwrap();
+    let requests = mock.requests.lock().clone();
+    assert_eq!(
+        (&*requests["client_id"], &*requests["client_secret"]),
+        ("us", "s e+cret")
+    );
+    let other = super::VerifiedIdentity {
         subject: "bob".into(),
-        ..proven.clone()
+        ..verified.clone()
     };
-    assert_ne!(proven.id().unwrap(), other.id().unwrap());
+    assert_ne!(verified.id().unwrap(), other.id().unwrap());
 }
 
 /// Invalid token responses, each with its description.
-fn lies(url: &str, attempt: &Attempt) -> Vec<(&'static str, Response)> {
+fn invalid_responses(url: &str, flow: &LoginFlow) -> Vec<(&'static str, Response)> {
     let head = json!({"alg": "EdDSA", "kid": "one"});
     let with = |name: &str, value: Value| {
-        let mut claims = claims(url, attempt);
+        let mut claims = claims(url, flow);
         claims[name] = value;
         tokens(signed(&key(1), &head, &claims))
     };
     let without = |name: &str| {
-        let mut claims = claims(url, attempt);
+        let mut claims = claims(url, flow);
         claims.as_object_mut().unwrap().remove(name);
         tokens(signed(&key(1), &head, &claims))
     };
-    let headed = |header: Value| tokens(signed(&key(1), &header, &claims(url, attempt)));
-    let good = signed(&key(1), &head, &claims(url, attempt));
+    let headed = |header: Value| tokens(signed(&key(1), &header, &claims(url, flow)));
+    let good = signed(&key(1), &head, &claims(url, flow));
     let now = wall_ms() / 1_000;
     let redirect = (StatusCode::FOUND, [("location", format!("{url}/keys"))]).into_response();
     vec![
@@ -267,62 +278,65 @@ fn lies(url: &str, attempt: &Attempt) -> Vec<(&'static str, Response)> {
             (StatusCode::BAD_REQUEST, Json(json!({"error": "invalid_grant"}))).into_response(),
         ),
         ("out of order", StatusCode::INTERNAL_SERVER_ERROR.into_response()),
-        ("sends us elsewhere", redirect),
+        ("a redirect", redirect),
         ("never ends", "x".repeat(300_000).into_response()),
     ]
 }
 
 #[tokio::test]
-async fn whatever_is_false_proves_nobody() {
-    let liar = Liar::start().await;
-    let (oidc, attempt) = (liar.oidc(), attempt());
-    let lies = lies(&liar.url, &attempt);
-    assert!(lies.len() >= 25);
-    for (what, said) in lies {
-        let said = Mutex::new(Some(said));
-        liar.says.lock().token = Arc::new(move || said.lock().take().unwrap());
-        let proven = oidc.prove(&attempt, "c0de", None).await;
-        assert!(proven.is_err(), "{what}: {proven:?}");
+async fn invalid_token_responses_are_rejected() {
+    let mock = MockProvider::start().await;
+    let (oidc, flow) = (mock.oidc(), flow());
+    let invalid_responses = invalid_responses(&mock.url, &flow);
+    assert!(invalid_responses.len() >= 25);
+    for (what, response) in invalid_responses {
+        let response = Mutex::new(Some(response));
+        mock.responses.lock().token = Arc::new(move || response.lock().take().unwrap());
+        let verified = oidc.exchange_code(&flow, "c0de", None).await;
+        assert!(verified.is_err(), "{what}: {verified:?}");
     }
-    let truth = signed(
+    let valid = signed(
         &key(1),
         &json!({"alg": "EdDSA", "kid": "one"}),
-        &claims(&liar.url, &attempt),
+        &claims(&mock.url, &flow),
     );
-    liar.says.lock().token = Arc::new(move || tokens(truth.clone()));
+    mock.responses.lock().token = Arc::new(move || tokens(valid.clone()));
     assert!(
-        oidc.prove(&attempt, "c0de", None).await.is_ok(),
-        "the table's own forge is sound"
+        oidc.exchange_code(&flow, "c0de", None).await.is_ok(),
+        "the valid control token is accepted"
     );
-    let mixed = oidc.prove(&attempt, "c0de", Some("https://evil.example")).await;
-    assert_eq!(mixed, Err(Failure::Unproven("sent back by another issuer")));
+    let mixed = oidc.exchange_code(&flow, "c0de", Some("https://evil.example")).await;
+    assert_eq!(mixed, Err(LoginError::Unproven("issuer mismatch in the callback")));
 }
 
 #[tokio::test]
-async fn an_issuer_speaks_for_itself_only_and_keeps_what_it_promised() {
-    let liar = Liar::start().await;
-    liar.says.lock().discovery["issuer"] = "https://evil.example".into();
+async fn the_discovery_document_is_validated() {
+    let mock = MockProvider::start().await;
+    mock.responses.lock().discovery["issuer"] = "https://evil.example".into();
     assert!(
-        liar.oidc().ask(&attempt(), None).await.is_err(),
+        mock.oidc().authorization_url(&flow(), None).await.is_err(),
         "another issuer's document"
     );
-    liar.says.lock().discovery["issuer"] = liar.url.clone().into();
-    liar.says.lock().discovery["authorization_response_iss_parameter_supported"] = true.into();
-    let told = liar.oidc().prove(&attempt(), "c0de", None).await;
-    assert_eq!(told, Err(Failure::Unproven("nobody says who sent the browser back")));
-    liar.says.lock().discovery["authorization_endpoint"] = "javascript:alert(1)".into();
-    assert!(liar.oidc().ask(&attempt(), None).await.is_err(), "no address");
+    mock.responses.lock().discovery["issuer"] = mock.url.clone().into();
+    mock.responses.lock().discovery["authorization_response_iss_parameter_supported"] = true.into();
+    let result = mock.oidc().exchange_code(&flow(), "c0de", None).await;
+    assert_eq!(result, Err(LoginError::Unproven("the callback has no iss parameter")));
+    mock.responses.lock().discovery["authorization_endpoint"] = "javascript:alert(1)".into();
+    assert!(
+        mock.oidc().authorization_url(&flow(), None).await.is_err(),
+        "no address"
+    );
 }
 
 /// Advances the tokio clock.
-async fn later(seconds: u64) {
+async fn advance(seconds: u64) {
     time::pause();
     time::advance(Duration::from_secs(seconds)).await;
     time::resume();
 }
 
 #[tokio::test]
-async fn an_issuer_without_keys_is_asked_once_in_ten_seconds_and_known_keys_stay_good() {
+async fn key_refresh_is_throttled_and_cached_keys_stay_valid() {
     let table: [(&str, fn() -> Response); 3] = [
         ("down", || StatusCode::SERVICE_UNAVAILABLE.into_response()),
         ("slow", || {
@@ -331,50 +345,56 @@ async fn an_issuer_without_keys_is_asked_once_in_ten_seconds_and_known_keys_stay
         ("huge", || "x".repeat(300_000).into_response()),
     ];
     for (what, answer) in table {
-        let liar = Liar::start().await;
+        let mock = MockProvider::start().await;
         // Only the slow issuer makes the timeout expire.
         let connect = || match what {
-            "slow" => liar.oidc_with_timeout(Duration::from_secs(2)),
-            _ => liar.oidc(),
+            "slow" => mock.oidc_with_timeout(Duration::from_secs(2)),
+            _ => mock.oidc(),
         };
-        let (oidc, stranger, attempt) = (connect(), connect(), attempt());
-        let proves = async |kid: &str, seed: u8| {
+        let (oidc, cold, flow) = (connect(), connect(), flow());
+        let logs_in = async |kid: &str, seed: u8| {
             let header = json!({"alg": "EdDSA", "kid": kid});
-            let token = signed(&key(seed), &header, &claims(&liar.url, &attempt));
-            liar.says.lock().token = Arc::new(move || tokens(token.clone()));
-            oidc.prove(&attempt, "c0de", None).await.is_ok()
+            let token = signed(&key(seed), &header, &claims(&mock.url, &flow));
+            mock.responses.lock().token = Arc::new(move || tokens(token.clone()));
+            oidc.exchange_code(&flow, "c0de", None).await.is_ok()
         };
-        assert!(proves("one", 1).await);
+        assert!(logs_in("one", 1).await);
 
-        let asked = Arc::new(AtomicUsize::new(0));
-        let counted = asked.clone();
-        liar.says.lock().keys = Arc::new(move || {
+        let requests = Arc::new(AtomicUsize::new(0));
+        let counted = requests.clone();
+        mock.responses.lock().keys = Arc::new(move || {
             counted.fetch_add(1, Ordering::Relaxed);
-            answer()
+            fetch_json()
         });
         // The first refresh is triggered by an unknown key, the second also by expiry.
         for seconds in [10, 3_600] {
-            later(seconds).await;
+            advance(seconds).await;
             for _ in 0..5 {
-                assert!(!proves("three", 3).await, "{what}: an unknown key");
-                assert!(proves("one", 1).await, "{what}: a known key");
+                assert!(!logs_in("three", 3).await, "{what}: an unknown key");
+                assert!(logs_in("one", 1).await, "{what}: a known key");
             }
-            assert_eq!(asked.swap(0, Ordering::Relaxed), 1, "{what}, after {seconds} s");
+            assert_eq!(requests.swap(0, Ordering::Relaxed), 1, "{what}, after {seconds} s");
         }
         for _ in 0..5 {
-            assert!(stranger.ask(&attempt, None).await.is_err(), "{what}: nothing is known");
+            assert!(
+                cold.authorization_url(&flow, None).await.is_err(),
+                "{what}: nothing is known"
+            );
         }
-        assert_eq!(asked.swap(0, Ordering::Relaxed), 1, "{what}, by a stranger");
+        assert_eq!(requests.swap(0, Ordering::Relaxed), 1, "{what}, with a cold cache");
 
-        liar.says.lock().keys = Arc::new(|| Json(json!({"keys": [jwk("three", 3)]})).into_response());
-        later(10).await;
-        assert!(proves("three", 3).await, "{what}: a new key");
-        assert!(stranger.ask(&attempt, None).await.is_ok(), "{what}: it is there again");
+        mock.responses.lock().keys = Arc::new(|| Json(json!({"keys": [jwk("three", 3)]})).into_response());
+        advance(10).await;
+        assert!(logs_in("three", 3).await, "{what}: a new key");
+        assert!(
+            cold.authorization_url(&flow, None).await.is_ok(),
+            "{what}: it is there again"
+        );
     }
 }
 
 #[tokio::test]
-async fn naver_has_an_envelope_of_its_own() {
+async fn naver_responses_are_parsed() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let profile = async |headers: axum::http::HeaderMap| match headers["authorization"].to_str().unwrap() {
@@ -390,16 +410,19 @@ async fn naver_has_an_envelope_of_its_own() {
         .route("/oauth2.0/token", post(token))
         .route("/v1/nid/me", get(profile));
     tokio::spawn(async move { axum::serve(listener, app).await });
-    let wire = Wire::new(timing::limit(Duration::from_secs(5))).unwrap();
-    let naver = Naver::new(wire, &url, &url, &client(&url));
-    let proven = naver.prove(&attempt(), "good", None).await.unwrap();
-    assert_eq!((proven.subject.as_str(), proven.name.as_deref()), ("n1", Some("안나")));
+    let http = HttpClient::new(timing::limit(Duration::from_secs(5))).unwrap();
+    let naver = Naver::new(http, &url, &url, &client(&url));
+    let verified = naver.exchange_code(&flow(), "good", None).await.unwrap();
+    assert_eq!(
+        (verified.subject.as_str(), verified.name.as_deref()),
+        ("n1", Some("안나"))
+    );
     assert!(matches!(
-        naver.prove(&attempt(), "bad", None).await,
-        Err(Failure::Denied(_))
+        naver.exchange_code(&flow(), "bad", None).await,
+        Err(LoginError::Denied(_))
     ));
     assert!(matches!(
-        naver.prove(&attempt(), "other", None).await,
-        Err(Failure::Unproven(_))
+        naver.exchange_code(&flow(), "other", None).await,
+        Err(LoginError::Unproven(_))
     ));
 }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 macro_rules! codes {
-    ($($name:ident = $status:ident, $code:literal, $en:literal, $ko:literal, $means:literal, $then:ident;)*) => {
+    ($($name:ident = $status:ident, $code:literal, $en:literal, $ko:literal, $means:literal, $retry_advice:ident;)*) => {
         /// Error codes that do not come from a shard.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub(crate) enum EdgeCode { $(#[doc = $means] $name,)* }
@@ -21,36 +21,36 @@ macro_rules! codes {
             /// The code and its English and Korean titles.
             pub(super) const fn row(self) -> (&'static str, &'static str, &'static str) { match self { $(EdgeCode::$name => ($code, $en, $ko),)* } }
             /// The description for developers and the retry advice.
-            const fn meaning(self) -> (&'static str, Then) { match self { $(EdgeCode::$name => ($means, Then::$then),)* } }
+            const fn meaning(self) -> (&'static str, RetryAdvice) { match self { $(EdgeCode::$name => ($means, RetryAdvice::$retry_advice),)* } }
         }
     };
 }
 
 codes! {
-    BadRequest = BAD_REQUEST, "bad_request", "The request was not understood.", "요청을 이해할 수 없습니다.", "The body, the address or a header is malformed.", Change;
-    TooLarge = PAYLOAD_TOO_LARGE, "too_large", "The request is too large.", "요청이 너무 큽니다.", "The body is longer than is taken here.", Change;
-    Unsupported = UNSUPPORTED_MEDIA_TYPE, "unsupported", "This content type is not supported.", "지원하지 않는 형식입니다.", "The body is of a type that isn't taken here.", Change;
-    Timeout = GATEWAY_TIMEOUT, "timeout", "No answer yet. Send it again with the same key.", "아직 응답이 없습니다. 같은 요청을 다시 보내 주세요.", "Nobody answered in time: it may or may not have been done.", Again;
-    Unavailable = SERVICE_UNAVAILABLE, "unavailable", "This is not available right now. Please try again.", "지금은 사용할 수 없습니다. 잠시 후 다시 시도해 주세요.", "Nobody who could do it is in reach, and it was not done.", Again;
-    DiskFull = SERVICE_UNAVAILABLE, "disk_full", "There is no room for this right now. Please try again later.", "저장 공간이 부족합니다. 잠시 후 다시 시도해 주세요.", "The disk of whoever would do it is full, and it was not done.", Again;
-    Busy = SERVICE_UNAVAILABLE, "busy", "Too many bids at this moment. Yours was not judged: send it again shortly.", "지금 입찰이 몰리고 있습니다. 아직 처리되지 않았으니 잠시 후 다시 보내 주세요.", "The bid found no room in a crowd, and was not judged. `retry_after_ms` says when to send it again.", Again;
-    NoSuchPath = NOT_FOUND, "no_such_path", "There is nothing here.", "요청한 주소가 없습니다.", "No operation has this address.", Change;
-    Method = METHOD_NOT_ALLOWED, "method", "This can't be done with that method.", "허용되지 않는 방식입니다.", "The address is there, for other methods.", Change;
-    NoRecording = NOT_FOUND, "no_recording", "There is no such recording here.", "해당 녹화 영상이 없습니다.", "This node has no such recording. Where recordings aren't shared another may have it.", Look;
-    NotSold = NOT_FOUND, "not_sold", "This auction wasn't sold, or not to you.", "낙찰되지 않았거나 볼 수 없는 거래입니다.", "There is no sale, or none that concerns the caller.", Look;
-    NoSuchRange = RANGE_NOT_SATISFIABLE, "no_such_range", "The file is shorter than that.", "파일에 해당 범위가 없습니다.", "`Range` begins behind the file's end.", Change;
-    SessionEnded = UNAUTHORIZED, "session_ended", "You were signed out. Please sign in again.", "로그아웃되었습니다. 다시 로그인해 주세요.", "The key opens nothing (any more): its session has ended, or it was used before.", SignIn;
-    Blocked = FORBIDDEN, "blocked", "This account has been blocked.", "이용이 제한된 계정입니다.", "An operator has shut this account out.", Stop;
-    NoAccount = NOT_FOUND, "no_account", "There is no such account.", "존재하지 않는 계정입니다.", "Nobody has this id, or they have closed their account.", Change;
-    Slow = TOO_MANY_REQUESTS, "slow", "This chat is slow. Please wait a moment before you write again.", "슬로우 모드입니다. 잠시 후 다시 입력해 주세요.", "Whoever keeps order in this chat wants some seconds between two lines of one person.", Again;
-    Quiet = FORBIDDEN, "quiet", "You can't write in this chat for a while.", "당분간 이 채팅에 글을 쓸 수 없습니다.", "Whoever keeps order in this chat has silenced this person for a time.", Look;
-    NoLine = NOT_FOUND, "no_line", "That line isn't there any more.", "이미 사라진 메시지입니다.", "The line was taken back, or is older than what the chat's leader has.", Stop;
-    Declined = PAYMENT_REQUIRED, "declined", "The payment was declined. Please try another way to pay.", "결제가 거절되었습니다. 다른 결제 수단을 이용해 주세요.", "The payment provider said no. The order stays open.", Change;
-    Word = FORBIDDEN, "word", "This message has a word that isn't allowed here.", "이 채팅에서 쓸 수 없는 단어가 있습니다.", "The line has a word that is banned in this chat, or in all.", Change;
-    IdentityTaken = CONFLICT, "identity_taken", "That sign-in already belongs to an account that was used.", "이미 이용 내역이 있는 다른 계정의 로그인입니다.", "The identity leads to another account, or has auctions, bids or rights of its own.", Stop;
-    HandleTaken = CONFLICT, "handle_taken", "Somebody else has that handle.", "다른 분이 쓰고 있는 아이디입니다.", "A handle is one person's.", Change;
-    NoWork = NOT_FOUND, "no_work", "There is no such work.", "해당 작업이 없습니다.", "No picture or film of that name is being made.", Look;
-    NotGivenUp = CONFLICT, "not_given_up", "This is done, or refused for what it is: there is nothing to try again.", "이미 끝난 작업이라 다시 시도할 것이 없습니다.", "Only what was given up can be tried anew.", Stop;
+    BadRequest = BAD_REQUEST, "bad_request", "The request was not understood.", "요청을 이해할 수 없습니다.", "The body, the URL or a header is malformed.", FixRequest;
+    TooLarge = PAYLOAD_TOO_LARGE, "too_large", "The request is too large.", "요청이 너무 큽니다.", "The body exceeds the size limit.", FixRequest;
+    Unsupported = UNSUPPORTED_MEDIA_TYPE, "unsupported", "This content type is not supported.", "지원하지 않는 형식입니다.", "The body's content type is not accepted.", FixRequest;
+    Timeout = GATEWAY_TIMEOUT, "timeout", "No answer yet. Send it again with the same key.", "아직 응답이 없습니다. 같은 요청을 다시 보내 주세요.", "The request timed out and may or may not have been applied.", Retry;
+    Unavailable = SERVICE_UNAVAILABLE, "unavailable", "This is not available right now. Please try again.", "지금은 사용할 수 없습니다. 잠시 후 다시 시도해 주세요.", "No node could serve the request, and it was not applied.", Retry;
+    DiskFull = SERVICE_UNAVAILABLE, "disk_full", "The server is out of disk space. Please try again later.", "저장 공간이 부족합니다. 잠시 후 다시 시도해 주세요.", "The responsible node's disk is full, and the request was not applied.", Retry;
+    Busy = SERVICE_UNAVAILABLE, "busy", "Too many bids at this moment. Yours was not processed: send it again shortly.", "지금 입찰이 몰리고 있습니다. 아직 처리되지 않았으니 잠시 후 다시 보내 주세요.", "The bid was shed under load and was not applied. Retry after `retry_after_ms`.", Retry;
+    NoSuchPath = NOT_FOUND, "no_such_path", "There is nothing here.", "요청한 주소가 없습니다.", "No operation has this path.", FixRequest;
+    Method = METHOD_NOT_ALLOWED, "method", "This method is not allowed.", "허용되지 않는 방식입니다.", "The path exists but does not support this method.", FixRequest;
+    NoRecording = NOT_FOUND, "no_recording", "There is no such recording here.", "해당 녹화 영상이 없습니다.", "This node has no such recording. Without a shared store, another node may have it.", CheckState;
+    NotSold = NOT_FOUND, "not_sold", "This auction wasn't sold, or not to you.", "낙찰되지 않았거나 볼 수 없는 거래입니다.", "The auction did not sell, or the caller is not a party to the sale.", CheckState;
+    NoSuchRange = RANGE_NOT_SATISFIABLE, "no_such_range", "The requested range is outside the file.", "파일에 해당 범위가 없습니다.", "`Range` starts beyond the end of the file.", FixRequest;
+    SessionEnded = UNAUTHORIZED, "session_ended", "You were signed out. Please sign in again.", "로그아웃되었습니다. 다시 로그인해 주세요.", "The refresh token is invalid, was already used, or its session has ended.", SignIn;
+    Blocked = FORBIDDEN, "blocked", "This account has been blocked.", "이용이 제한된 계정입니다.", "An operator has banned this account.", Stop;
+    NoAccount = NOT_FOUND, "no_account", "There is no such account.", "존재하지 않는 계정입니다.", "No account has this id, or it was deleted.", FixRequest;
+    Slow = TOO_MANY_REQUESTS, "slow", "Slow mode is on. Please wait a moment before you write again.", "슬로우 모드입니다. 잠시 후 다시 입력해 주세요.", "A moderator has set a minimum interval between a user's messages.", Retry;
+    Quiet = FORBIDDEN, "quiet", "You can't write in this chat for a while.", "당분간 이 채팅에 글을 쓸 수 없습니다.", "A moderator has temporarily muted this user.", CheckState;
+    NoLine = NOT_FOUND, "no_line", "That message no longer exists.", "이미 사라진 메시지입니다.", "The message was deleted, or is older than the leader's chat history.", Stop;
+    Declined = PAYMENT_REQUIRED, "declined", "The payment was declined. Please try another way to pay.", "결제가 거절되었습니다. 다른 결제 수단을 이용해 주세요.", "The payment provider declined the payment. The order stays open.", FixRequest;
+    Word = FORBIDDEN, "word", "This message has a word that isn't allowed here.", "이 채팅에서 쓸 수 없는 단어가 있습니다.", "The message contains a word that is banned in this chat or site-wide.", FixRequest;
+    IdentityTaken = CONFLICT, "identity_taken", "That sign-in already belongs to another active account.", "이미 이용 내역이 있는 다른 계정의 로그인입니다.", "The identity is linked to another account, or its own account has auctions, bids or roles.", Stop;
+    HandleTaken = CONFLICT, "handle_taken", "Somebody else has that handle.", "다른 분이 쓰고 있는 아이디입니다.", "Handles are unique, and this one is in use or reserved.", FixRequest;
+    NoWork = NOT_FOUND, "no_work", "There is no such job.", "해당 작업이 없습니다.", "No image or video with this id is being processed.", CheckState;
+    NotGivenUp = CONFLICT, "not_given_up", "This job has finished or was rejected, so it cannot be retried.", "이미 끝난 작업이라 다시 시도할 것이 없습니다.", "Only a job that has exhausted its attempts can be retried.", Stop;
 }
 
 impl EdgeCode {
@@ -74,36 +74,36 @@ impl EdgeCode {
 
 /// What a client should do after an error.
 #[derive(Clone, Copy)]
-enum Then {
-    Again,
-    Change,
-    Look,
+enum RetryAdvice {
+    Retry,
+    FixRequest,
+    CheckState,
     SignIn,
     Stop,
 }
 
-impl Then {
+impl RetryAdvice {
     /// The advice in English and Korean.
     const fn row(self) -> (&'static str, &'static str) {
         match self {
-            Then::Again => (
-                "Send it again with the same `Idempotency-Key`, after `Retry-After` if the answer has one: it is done once, whatever became of the first.",
+            RetryAdvice::Retry => (
+                "Retry with the same `Idempotency-Key`, after `Retry-After` if the response has one. The request is applied at most once.",
                 "같은 Idempotency-Key로 다시 보내세요. 응답에 Retry-After가 있으면 그만큼 기다린 뒤에 보냅니다. 여러 번 보내도 한 번만 처리됩니다.",
             ),
-            Then::Change => (
-                "Change the request: as it is, it gets the same answer again. `detail` may say what is wrong with it.",
+            RetryAdvice::FixRequest => (
+                "Fix the request, because repeating it gives the same error. `detail` may describe the cause.",
                 "요청을 고쳐서 보내세요. 그대로 다시 보내면 같은 응답을 받습니다. 무엇이 잘못되었는지는 detail에 있을 수 있습니다.",
             ),
-            Then::Look => (
-                "Things are otherwise than the request takes them to be. Look how they stand, and send it once it fits.",
+            RetryAdvice::CheckState => (
+                "The request conflicts with the current state. Read the state, and retry once it allows the request.",
                 "요청이 현재 상태와 맞지 않습니다. 상태를 다시 조회하고, 가능해진 뒤에 보내세요.",
             ),
-            Then::SignIn => (
-                "Come with a token of somebody who may do this: get the next one with the session's key, or have them sign in.",
+            RetryAdvice::SignIn => (
+                "Use an access token with the required role. Refresh the session or ask the user to sign in.",
                 "권한이 있는 사람의 토큰이 필요합니다. 세션 키로 다음 토큰을 받거나 다시 로그인하게 하세요.",
             ),
-            Then::Stop => (
-                "This stays as it is: say so, and don't send it again.",
+            RetryAdvice::Stop => (
+                "The result is final. Inform the user and do not retry.",
                 "결과가 바뀌지 않습니다. 이용자에게 알리고 다시 보내지 마세요.",
             ),
         }
@@ -111,11 +111,11 @@ impl Then {
 }
 
 /// The advice for a shard's rejection reason.
-const fn then(reason: Reason) -> Then {
+const fn retry_advice(reason: Reason) -> RetryAdvice {
     match reason {
-        Reason::Rate => Then::Again,
+        Reason::Rate => RetryAdvice::Retry,
         Reason::DupBody | Reason::NotFound | Reason::Taken | Reason::Invalid | Reason::TooBig | Reason::Limit => {
-            Then::Change
+            RetryAdvice::FixRequest
         }
         Reason::Low
         | Reason::NotOpen
@@ -125,9 +125,9 @@ const fn then(reason: Reason) -> Then {
         | Reason::Stale
         | Reason::Expired
         | Reason::Approval
-        | Reason::Frozen => Then::Look,
-        Reason::Auth => Then::SignIn,
-        Reason::Closed | Reason::Own | Reason::Lost | Reason::Barred => Then::Stop,
+        | Reason::Frozen => RetryAdvice::CheckState,
+        Reason::Auth => RetryAdvice::SignIn,
+        Reason::Closed | Reason::Own | Reason::Lost | Reason::Barred => RetryAdvice::Stop,
     }
 }
 
@@ -151,8 +151,8 @@ pub(crate) struct ProblemCode {
 }
 
 impl ProblemCode {
-    fn of(problem: &Problem, means: &'static str, then: Then) -> ProblemCode {
-        let (advice, advice_ko) = then.row();
+    fn of(problem: &Problem, means: &'static str, retry_advice: RetryAdvice) -> ProblemCode {
+        let (advice, advice_ko) = retry_advice.row();
         ProblemCode {
             code: problem.code,
             status: problem.status,
@@ -167,11 +167,11 @@ impl ProblemCode {
     pub(crate) fn all() -> Vec<ProblemCode> {
         let reasons = Reason::ALL.iter().map(|reason| {
             let problem = Problem::reason(*reason);
-            ProblemCode::of(&problem, reason.operator(), then(*reason))
+            ProblemCode::of(&problem, reason.operator(), retry_advice(*reason))
         });
         let codes = EdgeCode::ALL.iter().map(|code| {
-            let (means, then) = code.meaning();
-            ProblemCode::of(&Problem::edge(*code), means, then)
+            let (means, retry_advice) = code.meaning();
+            ProblemCode::of(&Problem::edge(*code), means, retry_advice)
         });
         reasons.chain(codes).collect()
     }
@@ -183,13 +183,13 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn each_code_is_told_once_and_has_its_words() {
+    fn codes_are_unique_and_fully_documented() {
         let all = ProblemCode::all();
         let codes: BTreeSet<&str> = all.iter().map(|one| one.code).collect();
         assert_eq!(codes.len(), all.len(), "{codes:?}");
         for one in all {
-            let words = [one.title, one.ko, one.means, one.advice, one.advice_ko];
-            assert!(words.iter().all(|text| !text.trim().is_empty()), "{}", one.code);
+            let texts = [one.title, one.ko, one.means, one.advice, one.advice_ko];
+            assert!(texts.iter().all(|text| !text.trim().is_empty()), "{}", one.code);
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Unfinished media jobs: listing, manual retries, polling and store outages.
 
 use crate::{
-    fake::pictures::NOW_MS,
-    kit::{Guest, Kit, options},
+    fake::media::NOW_MS,
+    harness::{TestEdge, TestUser, options},
 };
 use archive::{Archive, Journal};
 use async_trait::async_trait;
@@ -32,7 +32,7 @@ use tokio::time::{Instant, timeout};
 /// A red 64x64 PNG.
 const PHOTO: &str = "iVBORw0KGgoAAAANSUhEUgAAAEAAAABACAIAAAAlC+aJAAAAS0lEQVR42u3PQQkAAAgAsetfWiP4FgYrsKZeS0BAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEDgsqnc8OJg6Ln3AAAAAElFTkSuQmCC";
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A store with a photo in it for each of these uploads.
 async fn store(objects: Arc<dyn ObjectStore>, shared: bool, uploads: &[&str]) -> Store {
@@ -55,18 +55,18 @@ async fn store(objects: Arc<dyn ObjectStore>, shared: bool, uploads: &[&str]) ->
 }
 
 /// An edge that uses this store.
-async fn with(store: Store) -> Kit {
+async fn with(store: Store) -> TestEdge {
     let goods = Some(store);
-    Kit::wired(options(), |ports| Ports { goods, ..ports }).await
+    TestEdge::with_ports(options(), |ports| Ports { goods, ..ports }).await
 }
 
-fn officer(kit: &Kit, name: &str, rights: Rights) -> Guest {
+fn staff_user(kit: &TestEdge, name: &str, rights: Rights) -> TestUser {
     let id = Id::parse(name).unwrap();
     let token = kit.edge.tokens().mint(&id, name, rights).unwrap().0;
-    Guest { token, id: name.into() }
+    TestUser { token, id: name.into() }
 }
 
-async fn work(kit: &Kit, who: &Guest, query: &str) -> Value {
+async fn work(kit: &TestEdge, who: &TestUser, query: &str) -> Value {
     let path = format!("/api/v1/admin/work{query}");
     let (status, page) = kit.call(Method::GET, &path, Some(who), json!({})).await;
     assert_eq!(status, StatusCode::OK, "{page}");
@@ -74,14 +74,14 @@ async fn work(kit: &Kit, who: &Guest, query: &str) -> Value {
 }
 
 /// Status and code of a retry.
-async fn retry(kit: &Kit, who: &Guest, of: &str) -> (u16, String) {
+async fn retry(kit: &TestEdge, who: &TestUser, of: &str) -> (u16, String) {
     let path = format!("/api/v1/admin/work/{of}/retry");
-    let (status, told) = kit.call(Method::POST, &path, Some(who), json!({})).await;
-    (status.as_u16(), told["code"].as_str().unwrap_or_default().into())
+    let (status, response) = kit.call(Method::POST, &path, Some(who), json!({})).await;
+    (status.as_u16(), response["code"].as_str().unwrap_or_default().into())
 }
 
 /// Waits for the latest audit entry.
-async fn deed(archive: &Archive) -> Value {
+async fn last_audit_entry(archive: &Archive) -> Value {
     loop {
         match archive.notes("audit", None, 1).await.unwrap().pop() {
             Some(note) => return serde_json::from_str(&note.body).unwrap(),
@@ -91,13 +91,13 @@ async fn deed(archive: &Archive) -> Value {
 }
 
 #[tokio::test]
-async fn what_was_given_up_is_tried_anew_and_becomes_ready() {
+async fn a_failed_job_can_be_retried() {
     let store = store(Arc::new(InMemory::new()), true, &["photo"]).await;
     let home = tempfile::tempdir().unwrap();
     let archive = Archive::embedded(&home.path().join("archive")).unwrap();
     let journal = Journal::start(archive.clone(), &home.path().join("notes"), 10).unwrap();
     let goods = Some(store);
-    let kit = Kit::wired(options(), |ports| Ports {
+    let kit = TestEdge::with_ports(options(), |ports| Ports {
         goods,
         journal,
         ..ports
@@ -105,8 +105,8 @@ async fn what_was_given_up_is_tried_anew_and_becomes_ready() {
     .await;
     // With a shared store, the shard's leader runs the job.
     kit.fake.lead(1);
-    kit.fake.goods.begun("tea", "photo", TRIES_MAX + 1);
-    let olga = officer(&kit, "olga", Rights::OPERATOR);
+    kit.fake.goods.add_claimed("tea", "photo", TRIES_MAX + 1);
+    let olga = staff_user(&kit, "olga", Rights::OPERATOR);
     let job = json!({
         "id": "photo", "auction": "tea", "seller": "sue", "kind": "picture", "work": "given_up", "tries": TRIES_MAX, "why": "silent", "at_ms": NOW_MS,
     });
@@ -125,18 +125,20 @@ async fn what_was_given_up_is_tried_anew_and_becomes_ready() {
     assert_eq!(work(&kit, &olga, "").await["items"], json!([]));
     assert_eq!(retry(&kit, &olga, "tea/photo").await, (409, "not_given_up".into()));
     // The retry is audited.
-    let deed = timeout(timing::limit(PATIENCE), deed(&archive)).await.unwrap();
+    let entry = timeout(timing::limit(TIMEOUT), last_audit_entry(&archive))
+        .await
+        .unwrap();
     assert_eq!(
-        (&deed["who"], &deed["what"]),
+        (&entry["who"], &entry["what"]),
         (&json!("olga"), &json!("retry photo of tea"))
     );
 }
 
 #[tokio::test]
-async fn work_is_for_operators_and_auditors_and_comes_in_pages() {
-    let kit = Kit::new().await;
+async fn the_job_list_is_paged_and_restricted() {
+    let kit = TestEdge::new().await;
     for (good, times) in [("a", 1), ("b", TRIES_MAX + 1), ("c", 1), ("d", TRIES_MAX + 1)] {
-        kit.fake.goods.begun("tea", good, times);
+        kit.fake.goods.add_claimed("tea", good, times);
     }
     // rights | list status | retry status
     for (rights, sees, retries) in [
@@ -146,12 +148,12 @@ async fn work_is_for_operators_and_auditors_and_comes_in_pages() {
         (Rights::SELLER, 403, 403),
     ] {
         // Owning the auction grants no access here.
-        let sue = officer(&kit, "sue", rights);
+        let sue = staff_user(&kit, "sue", rights);
         let (status, _) = kit.call(Method::GET, "/api/v1/admin/work", Some(&sue), json!({})).await;
         assert_eq!(status.as_u16(), sees, "{rights:?}");
         assert_eq!(retry(&kit, &sue, "tea/a").await.0, retries, "{rights:?}");
     }
-    let abe = officer(&kit, "abe", Rights::AUDITOR);
+    let abe = staff_user(&kit, "abe", Rights::AUDITOR);
     let (mut seen, mut query) = (Vec::new(), String::from("?limit=3"));
     loop {
         let page = work(&kit, &abe, &query).await;
@@ -171,13 +173,13 @@ async fn work_is_for_operators_and_auditors_and_comes_in_pages() {
 }
 
 #[tokio::test]
-async fn each_node_is_asked_once_for_what_waits_in_shards_that_are_elsewhere() {
+async fn a_poll_queries_each_other_node_once() {
     let store = store(Arc::new(InMemory::new()), false, &["photo"]).await;
     let kit = with(store).await;
     kit.fake.elsewhere(16);
-    kit.fake.goods.begun("tea", "photo", 1);
+    kit.fake.goods.add_claimed("tea", "photo", 1);
     kit.fake.goods.until("tea", Stage::Ready).await;
-    let questions = kit.fake.goods.questions();
+    let questions = kit.fake.goods.queries();
     for (n, question) in questions.iter().enumerate() {
         assert_eq!(*question, ([2, 3][n % 2], Sought::FreeAt(1)), "{questions:?}");
     }
@@ -186,7 +188,7 @@ async fn each_node_is_asked_once_for_what_waits_in_shards_that_are_elsewhere() {
 
 /// Two-day-old uploads go through the hourly sweep.
 #[tokio::test(start_paused = true)]
-async fn what_was_given_up_keeps_its_upload() {
+async fn a_failed_job_keeps_its_upload() {
     let home = tempfile::tempdir().unwrap();
     let objects = LocalFileSystem::new_with_prefix(home.path()).unwrap();
     let uploads = ["given-up", "left"];
@@ -198,7 +200,7 @@ async fn what_was_given_up_keeps_its_upload() {
         file.set_modified(old).unwrap();
     }
     let kit = with(store).await;
-    kit.fake.goods.begun("tea", "given-up", TRIES_MAX + 1);
+    kit.fake.goods.add_claimed("tea", "given-up", TRIES_MAX + 1);
     let gone = async {
         while at("left").exists() {
             tokio::time::sleep(Duration::from_secs(1)).await;
@@ -214,13 +216,13 @@ const OUTAGE: Duration = Duration::from_secs(600);
 
 /// A store that fails for `OUTAGE` from the first range read.
 #[derive(Debug, Default)]
-struct Away {
+struct FailingStore {
     objects: InMemory,
     since: OnceLock<Instant>,
 }
 
-impl Away {
-    fn answers(&self) -> object_store::Result<()> {
+impl FailingStore {
+    fn check_available(&self) -> object_store::Result<()> {
         if self.since.get().is_none_or(|since| since.elapsed() > OUTAGE) {
             return Ok(());
         }
@@ -229,16 +231,16 @@ impl Away {
     }
 }
 
-impl fmt::Display for Away {
+impl fmt::Display for FailingStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Away")
     }
 }
 
 #[async_trait]
-impl ObjectStore for Away {
+impl ObjectStore for FailingStore {
     async fn put_opts(&self, to: &Path, what: PutPayload, how: PutOptions) -> object_store::Result<PutResult> {
-        self.answers()?;
+        self.check_available()?;
         self.objects.put_opts(to, what, how).await
     }
     async fn put_multipart_opts(
@@ -252,7 +254,7 @@ impl ObjectStore for Away {
         if how.range.is_some() {
             self.since.get_or_init(Instant::now);
         }
-        self.answers()?;
+        self.check_available()?;
         self.objects.get_opts(from, how).await
     }
     fn delete_stream(
@@ -273,11 +275,11 @@ impl ObjectStore for Away {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_the_store_is_away_for_is_made_once_it_answers() {
-    let kit = with(store(Arc::new(Away::default()), true, &["photo"]).await).await;
+async fn a_job_completes_after_a_store_outage() {
+    let kit = with(store(Arc::new(FailingStore::default()), true, &["photo"]).await).await;
     kit.fake.lead(1);
     let begun = Instant::now();
-    kit.fake.goods.begun("tea", "photo", 1);
+    kit.fake.goods.add_claimed("tea", "photo", 1);
     let ready = timeout(2 * OUTAGE, kit.fake.goods.until("tea", Stage::Ready)).await;
     ready.expect("nobody has to ask for it");
     assert!(begun.elapsed() > OUTAGE);
@@ -287,10 +289,10 @@ async fn what_the_store_is_away_for_is_made_once_it_answers() {
 }
 
 #[tokio::test]
-async fn nodes_that_keep_pictures_for_themselves_say_so() {
+async fn an_unshared_store_causes_a_warning() {
     // shared store | warnings
     for (shared, warnings) in [(true, 0), (false, 1)] {
         let kit = with(store(Arc::new(InMemory::new()), shared, &[]).await).await;
-        assert_eq!(kit.edge.ails().len(), warnings, "{:?}", kit.edge.ails());
+        assert_eq!(kit.edge.warnings().len(), warnings, "{:?}", kit.edge.warnings());
     }
 }

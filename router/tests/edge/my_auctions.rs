@@ -1,17 +1,17 @@
 //! Pagination of a user's own auctions.
 
-use crate::kit::Kit;
+use crate::harness::TestEdge;
 use reqwest::Method;
 use serde_json::json;
 
 #[tokio::test]
-async fn ones_own_list_goes_on_though_its_last_auction_has_left_it() {
-    let kit = Kit::new().await;
+async fn a_cursor_survives_the_removal_of_its_auction() {
+    let kit = TestEdge::new().await;
     let (seller, ann) = (kit.guest("seller").await, kit.member("ann"));
     let watch = async |id: &str, watching: bool| {
         let (path, watch) = (format!("/api/v1/me/auctions/{id}"), json!({"watching": watching}));
-        let (status, told) = kit.call(Method::PUT, &path, Some(&ann), watch).await;
-        assert_eq!(status, 204, "{told}");
+        let (status, response) = kit.call(Method::PUT, &path, Some(&ann), watch).await;
+        assert_eq!(status, 204, "{response}");
     };
     // Entries with the same time sort by id, descending.
     for id in ["cup", "jar", "pot"] {

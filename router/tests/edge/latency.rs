@@ -1,38 +1,38 @@
 //! The `capture` and `seen` frames, which measure video latency.
 
-use crate::kit::Kit;
+use crate::harness::TestEdge;
 use serde_json::{Value, json};
 
 #[tokio::test]
-async fn a_page_is_told_what_its_rtp_times_stand_for_on_the_clock_of_its_pings() {
-    let kit = Kit::new().await;
+async fn capture_maps_rtp_time_to_the_ping_clock() {
+    let kit = TestEdge::new().await;
     let mut ws = kit.socket().await;
     ws.send(json!({"t": "ping", "c": 1})).await;
     let before = ws.until(&["pong"]).await["s"].as_f64().unwrap();
     ws.send(json!({"t": "capture", "media": "view-tea"})).await;
-    let told = ws.until(&["capture"]).await;
+    let response = ws.until(&["capture"]).await;
     ws.send(json!({"t": "ping", "c": 2})).await;
     let after = ws.until(&["pong"]).await["s"].as_f64().unwrap();
-    let line = &told["line"];
-    assert_eq!(told["media"], "view-tea");
+    let line = &response["line"];
+    assert_eq!(response["media"], "view-tea");
     assert_eq!(
         (&line["rtp"], &line["rate"], &line["legs_ms"]),
         (&json!(7), &json!(90_000), &json!([12.5, 40.0]))
     );
-    assert!((before..=after).contains(&line["s"].as_f64().unwrap()), "{told}");
+    assert!((before..=after).contains(&line["s"].as_f64().unwrap()), "{response}");
 }
 
 #[tokio::test]
-async fn a_session_that_isnt_watched_here_has_no_line() {
-    let kit = Kit::new().await;
+async fn an_unknown_session_has_no_mapping() {
+    let kit = TestEdge::new().await;
     let mut ws = kit.socket().await;
     ws.send(json!({"t": "capture", "media": "view"})).await;
     assert_eq!(ws.until(&["capture"]).await, json!({"t": "capture", "media": "view"}));
 }
 
 #[tokio::test]
-async fn samples_are_taken_silently_and_nonsense_is_a_strike() {
-    let kit = Kit::new().await;
+async fn samples_get_no_reply_and_malformed_frames_get_an_error() {
+    let kit = TestEdge::new().await;
     let mut ws = kit.socket().await;
     let fine = [
         json!({"t": "seen", "legs": {"whole": 120.5, "hammer": 90}}),

@@ -1,6 +1,6 @@
 //! The test harness: an edge on a free port, users with tokens, and a WebSocket client.
 
-use crate::{accounts::sign_in, fake::Fake, recordings::Tapes};
+use crate::{accounts::sign_in, fake::Fake, recordings::FakeRecordings};
 use auction::{Id, Rights};
 use futures_util::{SinkExt, StreamExt};
 use reqwest::{Method, StatusCode};
@@ -12,9 +12,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, tungstenite::Message};
 
 /// An edge over a fake cluster.
-pub(crate) struct Kit {
+pub(crate) struct TestEdge {
     pub(crate) fake: Fake,
-    pub(crate) tapes: Tapes,
+    pub(crate) recordings: FakeRecordings,
     pub(crate) edge: Edge,
     pub(crate) addr: SocketAddr,
     pub(crate) http: reqwest::Client,
@@ -33,28 +33,28 @@ pub(crate) fn options() -> Options {
     }
 }
 
-impl Kit {
-    pub(crate) async fn new() -> Kit {
-        Kit::with(options()).await
+impl TestEdge {
+    pub(crate) async fn new() -> TestEdge {
+        TestEdge::with(options()).await
     }
 
-    pub(crate) async fn with(options: Options) -> Kit {
-        Kit::paying(options, Arc::new(router::payments::Fake)).await
+    pub(crate) async fn with(options: Options) -> TestEdge {
+        TestEdge::with_payments(options, Arc::new(router::payments::Fake)).await
     }
 
     /// Uses a custom payment provider.
-    pub(crate) async fn paying(options: Options, payments: Arc<dyn Payments>) -> Kit {
-        Kit::wired(options, |ports| Ports { payments, ..ports }).await
+    pub(crate) async fn with_payments(options: Options, payments: Arc<dyn Payments>) -> TestEdge {
+        TestEdge::with_ports(options, |ports| Ports { payments, ..ports }).await
     }
 
     /// Uses custom ports.
-    pub(crate) async fn wired(options: Options, wire: impl FnOnce(Ports) -> Ports) -> Kit {
+    pub(crate) async fn with_ports(options: Options, wire: impl FnOnce(Ports) -> Ports) -> TestEdge {
         let fake = Fake::new();
         let port = Arc::new(fake.clone());
-        let tapes = Tapes::default();
+        let recordings = FakeRecordings::default();
         let ports = Ports {
             payments: Arc::new(router::payments::Fake),
-            commons: router::Commons::default(),
+            commons: router::RedisState::default(),
             archive: None,
             journal: archive::Journal::default(),
             goods: None,
@@ -62,7 +62,7 @@ impl Kit {
             map: port.clone(),
             chats: port.clone(),
             streams: port.clone(),
-            recordings: Arc::new(tapes.clone()),
+            recordings: Arc::new(recordings.clone()),
             admin: port,
         };
         let edge = Edge::new(options, wire(ports));
@@ -72,9 +72,9 @@ impl Kit {
         tokio::spawn(async move { serving.serve(listener, axum::Router::new()).await });
         let _ = rustls::crypto::ring::default_provider().install_default(); // without one, `reqwest` panics
         let http = reqwest::Client::builder().no_proxy().build().unwrap();
-        Kit {
+        TestEdge {
             fake,
-            tapes,
+            recordings,
             edge,
             addr,
             http,
@@ -85,7 +85,7 @@ impl Kit {
         format!("http://{}{path}", self.addr)
     }
 
-    pub(crate) async fn guest(&self, role: &str) -> Guest {
+    pub(crate) async fn guest(&self, role: &str) -> TestUser {
         let (status, body) = self
             .call(
                 Method::POST,
@@ -95,22 +95,22 @@ impl Kit {
             )
             .await;
         assert_eq!(status, 200, "{body}");
-        Guest {
+        TestUser {
             token: body["token"].as_str().unwrap().into(),
             id: body["user"]["id"].as_str().unwrap().into(),
         }
     }
 
     /// Registers a user and issues a token.
-    pub(crate) fn member(&self, name: &str) -> Guest {
+    pub(crate) fn member(&self, name: &str) -> TestUser {
         let id = Id::parse(&format!("m-{name}")).unwrap();
-        self.fake.accounts.ask(&id, sign_in(name)).unwrap();
+        self.fake.accounts.apply(&id, sign_in(name)).unwrap();
         let (token, _) = self
             .edge
             .tokens()
             .mint(&id, name, Rights::MEMBER.and(Rights::BIDDER))
             .unwrap();
-        Guest {
+        TestUser {
             token,
             id: (&id).into(),
         }
@@ -121,31 +121,31 @@ impl Kit {
         &self,
         method: Method,
         path: &str,
-        who: Option<&Guest>,
+        who: Option<&TestUser>,
         body: Value,
     ) -> (StatusCode, Value) {
         let mut request = self.http.request(method, self.url(path)).json(&body);
         if let Some(guest) = who {
             request = request.bearer_auth(&guest.token);
         }
-        answer(request).await
+        send_json(request).await
     }
 
     pub(crate) async fn get(&self, path: &str) -> (StatusCode, Value) {
-        answer(self.http.get(self.url(path))).await
+        send_json(self.http.get(self.url(path))).await
     }
 
-    pub(crate) async fn bid(&self, auction: &str, who: &Guest, key: &str, amount: u64) -> (StatusCode, Value) {
+    pub(crate) async fn bid(&self, auction: &str, who: &TestUser, key: &str, amount: u64) -> (StatusCode, Value) {
         let request = self.http.post(self.url(&format!("/api/v1/auctions/{auction}/bids")));
         let request = request
             .bearer_auth(&who.token)
             .header("idempotency-key", key)
             .json(&json!({"amount": amount}));
-        answer(request).await
+        send_json(request).await
     }
 
     /// A live auction of `seller`: starts at 1,000, a minute long, steps of 100, guests may bid.
-    pub(crate) async fn live(&self, seller: &Guest, id: &str) {
+    pub(crate) async fn live(&self, seller: &TestUser, id: &str) {
         self.draft(seller, id).await;
         let (status, body) = self
             .call(
@@ -158,7 +158,7 @@ impl Kit {
         assert_eq!((status.as_u16(), body["phase"].as_str()), (200, Some("live")), "{body}");
     }
 
-    pub(crate) async fn draft(&self, seller: &Guest, id: &str) {
+    pub(crate) async fn draft(&self, seller: &TestUser, id: &str) {
         let (status, body) = self
             .call(Method::POST, "/api/v1/auctions", Some(seller), item(id))
             .await;
@@ -175,7 +175,7 @@ impl Kit {
     }
 
     /// An authenticated WebSocket.
-    pub(crate) async fn signed(&self, who: &Guest) -> Ws {
+    pub(crate) async fn authed_socket(&self, who: &TestUser) -> Ws {
         let mut ws = self.socket().await;
         ws.send(json!({"t": "hello", "token": who.token})).await;
         assert_eq!(ws.next().await["user"]["id"], who.id.as_str());
@@ -192,7 +192,7 @@ pub(crate) fn item(id: &str) -> Value {
     })
 }
 
-pub(crate) async fn answer(request: reqwest::RequestBuilder) -> (StatusCode, Value) {
+pub(crate) async fn send_json(request: reqwest::RequestBuilder) -> (StatusCode, Value) {
     let response = request.send().await.unwrap();
     let status = response.status();
     let text = response.text().await.unwrap();
@@ -200,7 +200,7 @@ pub(crate) async fn answer(request: reqwest::RequestBuilder) -> (StatusCode, Val
 }
 
 /// A user with a token.
-pub(crate) struct Guest {
+pub(crate) struct TestUser {
     pub(crate) token: String,
     pub(crate) id: String,
 }
@@ -210,7 +210,7 @@ pub(crate) struct Ws {
     pub(crate) stream: WebSocketStream<MaybeTlsStream<TcpStream>>,
 }
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Ws {
     pub(crate) async fn send(&mut self, frame: Value) {
@@ -228,13 +228,13 @@ impl Ws {
     /// The next frame, or the close code as `{"closed": code}`.
     pub(crate) async fn next(&mut self) -> Value {
         loop {
-            let message = tokio::time::timeout(timing::limit(PATIENCE), self.stream.next())
+            let message = tokio::time::timeout(timing::limit(TIMEOUT), self.stream.next())
                 .await
                 .expect("a frame in time");
             match message {
                 Some(Ok(Message::Text(text))) => {
                     let frame = serde_json::from_str(&text).unwrap();
-                    crate::described::check("ServerFrame", &frame);
+                    crate::frame_schemas::check("ServerFrame", &frame);
                     return frame;
                 }
                 Some(Ok(Message::Close(frame))) => return json!({"closed": frame.map_or(0, |f| u16::from(f.code))}),

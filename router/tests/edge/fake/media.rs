@@ -12,10 +12,10 @@ use tokio::{sync::watch, time::Instant};
 pub(crate) const NOW_MS: u64 = 4_000_000_000_000;
 
 #[derive(Default)]
-pub(crate) struct Pictures {
+pub(crate) struct FakeMedia {
     galleries: Mutex<Galleries>,
     /// Each job query, with the node that received it.
-    questions: Mutex<Vec<(u64, Sought)>>,
+    queries: Mutex<Vec<(u64, Sought)>>,
     changed: watch::Sender<()>,
     since: OnceLock<Instant>,
 }
@@ -24,14 +24,14 @@ fn id(text: &str) -> Id {
     Id::parse(text).unwrap()
 }
 
-impl Pictures {
+impl FakeMedia {
     fn now_ms(&self) -> u64 {
         NOW_MS + self.since.get_or_init(Instant::now).elapsed().as_millis() as u64
     }
 
     /// Adds an image that the edge's node has claimed `times` times without finishing. Beyond the attempt limit it is
     /// given up.
-    pub(crate) fn begun(&self, auction: &str, good: &str, times: u32) {
+    pub(crate) fn add_claimed(&self, auction: &str, good: &str, times: u32) {
         let add = Step::Add {
             id: id(good),
             kind: Kind::Picture,
@@ -61,12 +61,12 @@ impl Pictures {
         }
     }
 
-    pub(crate) fn ask<'s>(&self, ask: Ask, seller_of: impl Fn(&AuctionId) -> Option<&'s Id>) -> Shown {
+    pub(crate) fn apply<'s>(&self, ask: Ask, seller_of: impl Fn(&AuctionId) -> Option<&'s Id>) -> Shown {
         let now_ms = self.now_ms();
         let ask = Ask { now_ms, ..ask };
-        let told = self.galleries.lock().apply(&ask, seller_of);
+        let response = self.galleries.lock().apply(&ask, seller_of);
         self.changed.send_replace(());
-        told
+        response
     }
 
     pub(crate) fn of(&self, auction: &AuctionId) -> Shown {
@@ -80,12 +80,12 @@ impl Pictures {
     }
 
     /// Records a job query.
-    pub(crate) fn question(&self, node: u64, sought: &Sought) {
-        self.questions.lock().push((node, sought.clone()));
+    pub(crate) fn record_query(&self, node: u64, sought: &Sought) {
+        self.queries.lock().push((node, sought.clone()));
     }
 
-    pub(crate) fn questions(&self) -> Vec<(u64, Sought)> {
-        self.questions.lock().clone()
+    pub(crate) fn queries(&self) -> Vec<(u64, Sought)> {
+        self.queries.lock().clone()
     }
 
     /// Waits until the auction's first item reaches `stage`.

@@ -1,7 +1,7 @@
 //! Validates the WebSocket schemas. Every server frame in any test must match its schema exactly, and the server must
 //! accept every documented client frame.
 
-use crate::kit::Kit;
+use crate::harness::TestEdge;
 use jsonschema::Validator;
 use serde_json::{Value, json};
 use std::{collections::HashMap, sync::LazyLock};
@@ -9,7 +9,7 @@ use std::{collections::HashMap, sync::LazyLock};
 /// Validators by schema name. Unlike the published schemas, they reject unknown fields.
 static FRAMES: LazyLock<HashMap<&str, Validator>> = LazyLock::new(|| {
     let mut api: Value = serde_json::from_str(&router::openapi()).unwrap();
-    close(&mut api["components"]["schemas"]);
+    forbid_unknown_fields(&mut api["components"]["schemas"]);
     ["ServerFrame", "ClientFrame"]
         .map(|side| {
             let schema = json!({"$schema": "https://json-schema.org/draft/2020-12/schema",
@@ -19,15 +19,15 @@ static FRAMES: LazyLock<HashMap<&str, Validator>> = LazyLock::new(|| {
         .into()
 });
 
-fn close(schema: &mut Value) {
+fn forbid_unknown_fields(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {
             if fields.get("properties").is_some_and(Value::is_object) {
                 fields.insert("additionalProperties".into(), json!(false));
             }
-            fields.values_mut().for_each(close);
+            fields.values_mut().for_each(forbid_unknown_fields);
         }
-        Value::Array(items) => items.iter_mut().for_each(close),
+        Value::Array(items) => items.iter_mut().for_each(forbid_unknown_fields),
         _ => {}
     }
 }
@@ -40,8 +40,8 @@ pub(crate) fn check(side: &str, frame: &Value) {
 }
 
 #[tokio::test]
-async fn what_is_described_is_understood() {
-    let kit = Kit::new().await;
+async fn every_documented_client_frame_is_accepted() {
+    let kit = TestEdge::new().await;
     let seller = kit.guest("seller").await;
     kit.live(&seller, "tea").await;
     let mut socket = kit.socket().await;

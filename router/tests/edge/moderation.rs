@@ -1,6 +1,6 @@
 //! Only moderators see the list of muted users.
 
-use crate::kit::{Kit, options};
+use crate::harness::{TestEdge, options};
 use async_trait::async_trait;
 use auction::{
     AuctionId, Id,
@@ -15,7 +15,7 @@ use placement::NodeId;
 use reqwest::Method;
 use router::{
     Ports,
-    ports::{ChatAct, ChatLine, ChatOrder, Chats, PortError},
+    ports::{ChatEvent, ChatLine, ChatOrder, Chats, PortError},
 };
 use serde_json::{Value, json};
 use std::sync::{Arc, OnceLock};
@@ -25,14 +25,14 @@ const LATER_MS: u64 = 1 << 42;
 
 /// A chat without messages, backed by the real moderation state machine.
 #[derive(Default)]
-struct Quiet {
+struct EmptyChat {
     seller: OnceLock<Id>,
     houses: Mutex<Houses>,
     now_ms: Mutex<u64>,
 }
 
 #[async_trait]
-impl Chats for Quiet {
+impl Chats for EmptyChat {
     async fn say(&self, _node: NodeId, _auction: &AuctionId, _line: ChatLine) -> Result<ChatLine, PortError> {
         Err(PortError::NotFound)
     }
@@ -61,7 +61,7 @@ impl Chats for Quiet {
             name: String::new(),
             id: seller.clone(),
             text: String::new(),
-            act: Some(ChatAct::House(house)),
+            act: Some(ChatEvent::House(house)),
             loud: false,
             at_ms: 0,
         };
@@ -70,10 +70,10 @@ impl Chats for Quiet {
 }
 
 #[tokio::test]
-async fn who_keeps_order_sees_who_is_silenced_and_lets_them_speak() {
-    let chat = Arc::new(Quiet::default());
+async fn moderators_see_and_unmute_muted_users() {
+    let chat = Arc::new(EmptyChat::default());
     let chats = chat.clone();
-    let kit = Kit::wired(options(), |ports| Ports { chats, ..ports }).await;
+    let kit = TestEdge::with_ports(options(), |ports| Ports { chats, ..ports }).await;
     let (seller, ann) = (kit.guest("seller").await, kit.guest("bidder").await);
     chat.seller.set(Id::parse(&seller.id).unwrap()).unwrap();
     kit.live(&seller, "tea").await;
@@ -88,14 +88,18 @@ async fn who_keeps_order_sees_who_is_silenced_and_lets_them_speak() {
         *chat.now_ms.lock() = now_ms;
         let order = json!({"kind": "quiet", "who": who, "minutes": minutes});
         for (method, body) in [(Method::POST, order), (Method::GET, Value::Null)] {
-            let (status, told) = kit.call(method, path, Some(&seller), body).await;
-            assert_eq!((status.as_u16(), &told["quiet"]), (200, silenced), "{who}: {told}");
+            let (status, response) = kit.call(method, path, Some(&seller), body).await;
+            assert_eq!(
+                (status.as_u16(), &response["quiet"]),
+                (200, silenced),
+                "{who}: {response}"
+            );
         }
     }
     let (status, refused) = kit.call(Method::GET, path, Some(&ann), Value::Null).await;
     assert_eq!(status.as_u16(), 403, "{refused}");
-    let mut viewer = kit.signed(&ann).await;
+    let mut viewer = kit.authed_socket(&ann).await;
     viewer.join("tea").await;
-    let told = viewer.until(&["house"]).await;
-    assert_eq!(told["house"].get("quiet"), None, "{told}");
+    let response = viewer.until(&["house"]).await;
+    assert_eq!(response["house"].get("quiet"), None, "{response}");
 }

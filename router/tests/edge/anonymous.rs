@@ -1,6 +1,6 @@
 //! Limits on unauthenticated clients: guests, reads, connections and stalled sockets.
 
-use crate::kit::{Kit, answer, options};
+use crate::harness::{TestEdge, options, send_json};
 use auction::{Id, Rights};
 use reqwest::Method;
 use router::{Options, auth::Tokens};
@@ -14,27 +14,27 @@ use tokio::{
 };
 use tokio_tungstenite::tungstenite::{ClientRequestBuilder, Error};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[tokio::test]
-async fn guests_sell_only_where_that_is_wanted() {
+async fn guests_sell_only_if_enabled() {
     let usual = Options::default().guest_sellers;
     // guest_sellers | role | status
     for (guest_sellers, role, status) in [(usual, "seller", 403), (usual, "bidder", 200), (true, "seller", 200)] {
-        let kit = Kit::with(Options {
+        let kit = TestEdge::with(Options {
             guest_sellers,
             ..options()
         })
         .await;
-        let wish = json!({ "role": role });
-        let (got, told) = kit.call(Method::POST, "/api/v1/auth/guest", None, wish).await;
-        assert_eq!(got.as_u16(), status, "{guest_sellers}, {role}: {told}");
+        let params = json!({ "role": role });
+        let (got, response) = kit.call(Method::POST, "/api/v1/auth/guest", None, params).await;
+        assert_eq!(got.as_u16(), status, "{guest_sellers}, {role}: {response}");
     }
 }
 
 #[tokio::test]
 async fn a_guests_next_token_is_for_the_same_guest() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     // token's user | token's TTL in ms | status | prefix of the new token's user
     let table = [
         ("guest-sue-1", 60_000, 200, "guest-sue-1"),
@@ -49,23 +49,23 @@ async fn a_guests_next_token_is_for_the_same_guest() {
         let rights = Rights::BIDDER.and(Rights::SELLER);
         let (token, held) = tokens.mint(&Id::parse(who).unwrap(), "Sue", rights).unwrap();
         let request = kit.http.post(kit.url("/api/v1/auth/guest")).bearer_auth(token);
-        let (got, told) = answer(request.json(&json!({"name": "Bob"}))).await;
-        assert_eq!(got.as_u16(), status, "{who}: {told}");
-        let id = told["user"]["id"].as_str().unwrap_or_default();
-        assert!(id.starts_with(next), "{who}: {told}");
+        let (got, response) = send_json(request.json(&json!({"name": "Bob"}))).await;
+        assert_eq!(got.as_u16(), status, "{who}: {response}");
+        let id = response["user"]["id"].as_str().unwrap_or_default();
+        assert!(id.starts_with(next), "{who}: {response}");
         if id == who {
             assert_eq!(
-                told["user"],
+                response["user"],
                 json!({"id": who, "name": "Sue", "roles": ["bidder", "seller"]})
             );
-            assert!(told["expires_at_ms"].as_u64().unwrap() > held.expires_at_ms + 3_600_000);
+            assert!(response["expires_at_ms"].as_u64().unwrap() > held.expires_at_ms + 3_600_000);
         }
     }
 }
 
 #[tokio::test]
-async fn who_reads_without_an_account_is_limited_by_address() {
-    let kit = Kit::with(Options {
+async fn anonymous_reads_are_limited_by_address() {
+    let kit = TestEdge::with(Options {
         reads_per_s: 1,
         loopback_unlimited: false,
         ..options()
@@ -88,30 +88,37 @@ async fn who_reads_without_an_account_is_limited_by_address() {
         if let Some(who) = who {
             request = request.bearer_auth(&who.token);
         }
-        let told = request.send().await.unwrap();
+        let response = request.send().await.unwrap();
         // After a second the read bucket has regained a token, so the exact counts no longer apply.
         if who.is_none() && !left.is_empty() && began.elapsed().as_secs() >= 1 && !timing::enforced() {
-            assert!(told.status() == status || status == 429, "{path}: {}", told.status());
+            assert!(
+                response.status() == status || status == 429,
+                "{path}: {}",
+                response.status()
+            );
             continue;
         }
         let header = if status == 429 { "retry-after" } else { "ratelimit" };
-        let said = told.headers().get(header).map_or("", |value| value.to_str().unwrap());
-        assert_eq!((told.status().as_u16(), said), (status, left), "{path}");
+        let said = response
+            .headers()
+            .get(header)
+            .map_or("", |value| value.to_str().unwrap());
+        assert_eq!((response.status().as_u16(), said), (status, left), "{path}");
     }
 }
 
 #[tokio::test]
 async fn one_address_leaves_sockets_for_others() {
-    let kit = Kit::with(Options {
+    let kit = TestEdge::with(Options {
         address_sockets_max: 1,
         loopback_unlimited: false,
         ..options()
     })
     .await;
     // Connects directly or through a local proxy. An error holds the status and Retry-After.
-    let open = async |handed_on: bool| {
+    let open = async |forwarded: bool| {
         let mut request = ClientRequestBuilder::new(format!("ws://{}/ws", kit.addr).parse().unwrap());
-        if handed_on {
+        if forwarded {
             request = request.with_header("x-forwarded-for", "192.0.2.7");
         }
         match tokio_tungstenite::connect_async(request).await {
@@ -135,7 +142,7 @@ async fn one_address_leaves_sockets_for_others() {
 }
 
 /// A raw WebSocket connection that does not answer pings.
-async fn bare(kit: &Kit) -> TcpStream {
+async fn bare(kit: &TestEdge) -> TcpStream {
     let mut stream = TcpStream::connect(kit.addr).await.unwrap();
     let head = "GET /ws HTTP/1.1\r\nhost: x\r\nconnection: upgrade\r\nupgrade: websocket\r\n\
                 sec-websocket-version: 13\r\nsec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
@@ -153,7 +160,7 @@ fn bid() -> Vec<u8> {
 
 #[tokio::test]
 async fn a_socket_that_stops_in_the_middle_of_a_frame_is_closed() {
-    let kit = Kit::with(Options {
+    let kit = TestEdge::with(Options {
         ping_ms: 50,
         silence_ms: 200,
         ..options()
@@ -162,18 +169,18 @@ async fn a_socket_that_stops_in_the_middle_of_a_frame_is_closed() {
     for sent in [0, 1, 20] {
         let mut stream = bare(&kit).await;
         stream.write_all(&bid()[..sent]).await.unwrap();
-        let mut heard = Vec::new();
-        let end = timeout(timing::limit(PATIENCE), stream.read_to_end(&mut heard)).await;
+        let mut received = Vec::new();
+        let end = timeout(timing::limit(TIMEOUT), stream.read_to_end(&mut received)).await;
         assert!(end.is_ok(), "held for ever after {sent} bytes");
         // The last frame: a close, 4408.
-        let heard = String::from_utf8_lossy(&heard);
-        assert!(heard.ends_with("\x06\x11\x38slow"), "{sent} bytes: {heard}");
+        let received = String::from_utf8_lossy(&received);
+        assert!(received.ends_with("\x06\x11\x38slow"), "{sent} bytes: {received}");
     }
 }
 
 #[tokio::test]
-async fn a_socket_that_asks_and_never_reads_is_closed() {
-    let kit = Kit::with(Options {
+async fn a_socket_that_never_reads_is_closed() {
+    let kit = TestEdge::with(Options {
         send_ms: 100,
         line_ms: 0,
         frames_per_s: 1_000_000,
@@ -184,5 +191,5 @@ async fn a_socket_that_asks_and_never_reads_is_closed() {
     let bids = bid().repeat(100);
     // Unread replies fill the socket until the server's write times out and it disconnects.
     let asks = async { while stream.write_all(&bids).await.is_ok() {} };
-    assert!(timeout(timing::limit(PATIENCE), asks).await.is_ok(), "held for ever");
+    assert!(timeout(timing::limit(TIMEOUT), asks).await.is_ok(), "held for ever");
 }

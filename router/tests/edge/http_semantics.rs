@@ -1,11 +1,11 @@
 //! HTTP semantics: conditional requests, tus, rate limit headers, cookies, origins and header limits.
 
-use crate::kit::{Kit, answer, item, options};
+use crate::harness::{TestEdge, item, options, send_json};
 use axum::{Json, Router};
 use goods::Store;
 use object_store::{memory::InMemory, path::Path};
 use reqwest::{Client, Method, Response, redirect::Policy};
-use router::{Hidden, Options, Ports, ProviderOptions, Speaks};
+use router::{LoginProtocol, Options, Ports, ProviderOptions, SecretString};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use tokio::{
@@ -15,17 +15,17 @@ use tokio::{
 use tokio_tungstenite::tungstenite::{Error, client::IntoClientRequest};
 
 #[tokio::test]
-async fn who_edits_an_old_version_is_told() {
-    let kit = Kit::new().await;
+async fn editing_a_stale_version_is_rejected() {
+    let kit = TestEdge::new().await;
     let seller = kit.guest("seller").await;
     kit.draft(&seller, "tea").await;
     let url = kit.url("/api/v1/auctions/tea");
     // Returns the status and current ETag of a conditional GET.
     let look = async |known: &str| {
         let request = kit.http.get(&url).bearer_auth(&seller.token);
-        let told = request.header("if-none-match", known).send().await.unwrap();
-        let tag = told.headers()["etag"].to_str().unwrap().to_owned();
-        (told.status().as_u16(), tag)
+        let response = request.header("if-none-match", known).send().await.unwrap();
+        let tag = response.headers()["etag"].to_str().unwrap().to_owned();
+        (response.status().as_u16(), tag)
     };
     // Returns the status and error code of a conditional edit.
     let edit = async |seen: Option<&str>, title: &str| {
@@ -35,8 +35,8 @@ async fn who_edits_an_old_version_is_told() {
         if let Some(seen) = seen {
             request = request.header("if-match", seen);
         }
-        let (status, told) = answer(request).await;
-        let code = told["code"].as_str().unwrap_or_default().to_owned();
+        let (status, response) = send_json(request).await;
+        let code = response["code"].as_str().unwrap_or_default().to_owned();
         (status.as_u16(), code)
     };
     let (status, first) = look("").await;
@@ -54,14 +54,14 @@ async fn who_edits_an_old_version_is_told() {
 /// The `type` is a page of the web app, which looks the code up in the catalog.
 #[tokio::test]
 async fn a_problems_type_leads_to_what_its_code_means() {
-    let kit = Kit::new().await;
+    let kit = TestEdge::new().await;
     let (_, codes) = kit.get("/api/v1/problems").await;
     let codes = codes.as_array().unwrap();
     for path in ["/api/v1/none", "/api/v1/auctions/none"] {
         let (status, problem) = kit.get(path).await;
-        let told = codes.iter().find(|one| one["code"] == problem["code"]).unwrap();
-        assert_eq!(told["status"], status.as_u16(), "{told}");
-        assert_eq!(told["ko"], problem["ko"], "{told}");
+        let response = codes.iter().find(|one| one["code"] == problem["code"]).unwrap();
+        assert_eq!(response["status"], status.as_u16(), "{response}");
+        assert_eq!(response["ko"], problem["ko"], "{response}");
         let (status, page) = kit.get(problem["type"].as_str().unwrap()).await;
         assert_eq!(status, 200);
         assert!(page.as_str().unwrap().contains("<html"), "{page}");
@@ -71,7 +71,7 @@ async fn a_problems_type_leads_to_what_its_code_means() {
 #[tokio::test]
 async fn a_draft_is_deleted_and_leaves_every_list() {
     for list_cache_ms in [0, 3_600_000] {
-        let kit = Kit::with(Options {
+        let kit = TestEdge::with(Options {
             list_cache_ms,
             ..options()
         })
@@ -97,51 +97,51 @@ async fn a_draft_is_deleted_and_leaves_every_list() {
         ] {
             let request = kit.http.delete(kit.url(&format!("/api/v1/auctions/{id}")));
             let request = request.bearer_auth(&who.token).header("if-match", seen);
-            let (got, told) = answer(request).await;
-            let told = told["code"].as_str().unwrap_or_default();
-            assert_eq!((got.as_u16(), told), (status, code), "{id}, {seen}");
+            let (got, response) = send_json(request).await;
+            let response = response["code"].as_str().unwrap_or_default();
+            assert_eq!((got.as_u16(), response), (status, code), "{id}, {seen}");
         }
         assert_eq!(listed().await, 0);
         let path = "/api/v1/auctions/tea";
         let (status, _) = kit.call(Method::GET, path, Some(&seller), json!({})).await;
         assert_eq!(status, 404);
-        let mut socket = kit.signed(&seller).await;
+        let mut socket = kit.authed_socket(&seller).await;
         assert_eq!(socket.join("tea").await["problem"]["code"], "not_found");
     }
 }
 
 #[tokio::test]
-async fn what_uploads_can_is_told_before_they_begin() {
-    let kit = Kit::new().await;
+async fn options_advertises_tus_capabilities() {
+    let kit = TestEdge::new().await;
     let url = kit.url("/api/v1/auctions/tea/goods");
-    let told = kit.http.request(Method::OPTIONS, url).send().await.unwrap();
-    assert_eq!(told.status().as_u16(), 204);
+    let response = kit.http.request(Method::OPTIONS, url).send().await.unwrap();
+    assert_eq!(response.status().as_u16(), 204);
     for (name, value) in [
         ("tus-resumable", "1.0.0"),
         ("tus-version", "1.0.0"),
         ("tus-extension", "creation,termination"),
         ("tus-max-size", "2147483648"),
     ] {
-        assert_eq!(told.headers()[name], value, "{name}");
+        assert_eq!(response.headers()[name], value, "{name}");
     }
     for (version, status) in [("1.0.0", 401), ("0.2.2", 412)] {
         let begun = kit.http.post(kit.url("/api/v1/auctions/tea/goods"));
-        let told = begun.header("tus-resumable", version).send().await.unwrap();
-        assert_eq!(told.status().as_u16(), status, "{version}");
-        assert_eq!(told.headers()["tus-resumable"], "1.0.0", "{version}");
-        assert_eq!(told.headers().contains_key("tus-version"), status == 412);
+        let response = begun.header("tus-resumable", version).send().await.unwrap();
+        assert_eq!(response.status().as_u16(), status, "{version}");
+        assert_eq!(response.headers()["tus-resumable"], "1.0.0", "{version}");
+        assert_eq!(response.headers().contains_key("tus-version"), status == 412);
     }
 }
 
 #[tokio::test]
-async fn an_upload_is_told_of_as_tus_has_it_whichever_methods_get_through() {
-    const SAID: &str = "filename YS5wbmc=,note";
+async fn tus_works_with_and_without_method_override() {
+    const METADATA: &str = "filename YS5wbmc=,note";
     let goods = Some(Store::new(Arc::new(InMemory::new()), Path::default(), None, true));
-    let kit = Kit::wired(options(), |ports| Ports { goods, ..ports }).await;
+    let kit = TestEdge::with_ports(options(), |ports| Ports { goods, ..ports }).await;
     let seller = kit.guest("seller").await;
     kit.draft(&seller, "tea").await;
     let begun = kit.http.post(kit.url("/api/v1/auctions/tea/goods"));
-    let begun = begun.header("upload-length", 9).header("upload-metadata", SAID);
+    let begun = begun.header("upload-length", 9).header("upload-metadata", METADATA);
     let begun = begun.bearer_auth(&seller.token).send().await.unwrap();
     let url = kit.url(begun.headers()["location"].to_str().unwrap());
     // method | override | offset of a three-byte body | status | resulting offset
@@ -156,40 +156,40 @@ async fn an_upload_is_told_of_as_tus_has_it_whichever_methods_get_through() {
         ("POST", "DELETE", 0, 204, ""),
         ("HEAD", "", 0, 404, ""),
     ];
-    for (method, meant, from, status, there) in table {
+    for (method, overridden, from, status, there) in table {
         let mut asked = kit
             .http
             .request(method.parse().unwrap(), &url)
             .bearer_auth(&seller.token);
-        if !meant.is_empty() {
-            asked = asked.header("x-http-method-override", meant);
+        if !overridden.is_empty() {
+            asked = asked.header("x-http-method-override", overridden);
         }
-        if [method, meant].contains(&"PATCH") {
+        if [method, overridden].contains(&"PATCH") {
             asked = asked
                 .header("content-type", "application/offset+octet-stream")
                 .body("abc");
         }
-        let told = asked.header("upload-offset", from).send().await.unwrap();
-        let header = |name: &str| told.headers().get(name).map_or("", |value| value.to_str().unwrap());
-        let metadata = if status == 200 { SAID } else { "" };
+        let response = asked.header("upload-offset", from).send().await.unwrap();
+        let header = |name: &str| response.headers().get(name).map_or("", |value| value.to_str().unwrap());
+        let metadata = if status == 200 { METADATA } else { "" };
         assert_eq!(
             (
-                told.status().as_u16(),
+                response.status().as_u16(),
                 header("upload-offset"),
                 header("upload-metadata")
             ),
             (status, there, metadata),
-            "{method} {meant}"
+            "{method} {overridden}"
         );
-        assert_eq!(header("tus-resumable"), "1.0.0", "{method} {meant}");
+        assert_eq!(header("tus-resumable"), "1.0.0", "{method} {overridden}");
     }
 }
 
 #[tokio::test]
-async fn everybody_is_told_why_an_auction_was_called_off() {
-    let kit = Kit::new().await;
+async fn the_cancel_reason_is_public() {
+    let kit = TestEdge::new().await;
     let seller = kit.guest("seller").await;
-    for (id, reason, told) in [
+    for (id, reason, response) in [
         ("tea", "Found a crack", json!("Found a crack")),
         ("pot", "", Value::Null),
     ] {
@@ -201,7 +201,7 @@ async fn everybody_is_told_why_an_auction_was_called_off() {
         let (_, shown) = kit.get(&format!("/api/v1/auctions/{id}")).await;
         assert_eq!(
             (&shown["outcome"], &shown["cancel_reason"]),
-            (&json!("cancelled"), &told)
+            (&json!("cancelled"), &response)
         );
     }
     // A relisted auction names the original.
@@ -212,8 +212,8 @@ async fn everybody_is_told_why_an_auction_was_called_off() {
 }
 
 #[tokio::test]
-async fn who_is_limited_hears_what_is_left() {
-    let kit = Kit::with(Options {
+async fn responses_report_the_remaining_quota() {
+    let kit = TestEdge::with(Options {
         bids_per_s: 1,
         guests_per_min: 2,
         loopback_unlimited: false,
@@ -231,8 +231,8 @@ async fn who_is_limited_hears_what_is_left() {
     for (path, policy, left) in table {
         let request = kit.http.post(kit.url(&format!("/api/v1/{path}")));
         let request = request.bearer_auth(&ann.token).header("idempotency-key", "k");
-        let told = request.json(&json!({"amount": 1_000})).send().await.unwrap();
-        let header = |name: &str| told.headers().get(name).map_or("", |value| value.to_str().unwrap());
+        let response = request.json(&json!({"amount": 1_000})).send().await.unwrap();
+        let header = |name: &str| response.headers().get(name).map_or("", |value| value.to_str().unwrap());
         assert_eq!(
             (header("ratelimit-policy"), header("ratelimit")),
             (policy, left),
@@ -242,7 +242,7 @@ async fn who_is_limited_hears_what_is_left() {
 }
 
 /// A provider response that authenticates any request.
-async fn vouch() -> Json<Value> {
+async fn authenticate_anyone() -> Json<Value> {
     let all = json!({"access_token": "t", "resultcode": "00", "response": {"id": "ann"}});
     Json(all)
 }
@@ -255,24 +255,24 @@ fn cookies(answer: &Response) -> Vec<(String, String)> {
 }
 
 #[tokio::test]
-async fn cookies_of_a_sign_in_go_no_further_than_they_must() {
+async fn login_cookies_are_narrowly_scoped() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let naver = format!("http://{}", listener.local_addr().unwrap());
-    let app: Router = Router::new().fallback(vouch);
+    let app: Router = Router::new().fallback(authenticate_anyone);
     tokio::spawn(async move { axum::serve(listener, app).await });
     // public URL | last cookie attribute
     for (public_url, secure) in [("https://rush.example", "; Secure"), ("http://rush.example", "")] {
         let provider = ProviderOptions {
             id: "naver".into(),
             label: "Naver".into(),
-            speaks: Speaks::Naver {
+            speaks: LoginProtocol::Naver {
                 login: naver.clone(),
                 api: naver.clone(),
             },
             client: "us".into(),
-            secret: Hidden::default(),
+            secret: SecretString::default(),
         };
-        let kit = Kit::with(Options {
+        let kit = TestEdge::with(Options {
             public_url: public_url.into(),
             providers: vec![provider],
             ..options()
@@ -300,7 +300,7 @@ async fn cookies_of_a_sign_in_go_no_further_than_they_must() {
 
 #[tokio::test]
 async fn pages_of_other_origins_open_no_socket() {
-    let kit = Kit::with(Options {
+    let kit = TestEdge::with(Options {
         origins: vec!["https://shop.example".into()],
         ..options()
     })
@@ -337,14 +337,14 @@ async fn pages_of_other_origins_open_no_socket() {
 }
 
 #[tokio::test]
-async fn a_head_without_an_end_is_refused_and_others_are_served() {
-    let kit = Kit::new().await;
+async fn oversized_headers_are_rejected() {
+    let kit = TestEdge::new().await;
     let mut head = String::from("GET /api/v1/auctions HTTP/1.1\r\nhost: x\r\nx-pad: ");
     head.push_str(&"x".repeat(options().head_max - head.len()));
     let mut stream = TcpStream::connect(kit.addr).await.unwrap();
     stream.write_all(head.as_bytes()).await.unwrap();
-    let mut told = [0; 12];
-    stream.read_exact(&mut told).await.unwrap();
-    assert_eq!(String::from_utf8_lossy(&told), "HTTP/1.1 431");
+    let mut response = [0; 12];
+    stream.read_exact(&mut response).await.unwrap();
+    assert_eq!(String::from_utf8_lossy(&response), "HTTP/1.1 431");
     assert_eq!(kit.get("/api/v1/auctions").await.0, 200);
 }

@@ -1,11 +1,11 @@
 //! The edge under load: local verdicts, load shedding and viewer counts.
 
-use crate::kit::{Kit, options};
+use crate::harness::{TestEdge, options};
 use auction::{
     Id,
     people::{Ties, Wish},
 };
-use router::{Commons, Ports};
+use router::{Ports, RedisState};
 use serde_json::json;
 use service::Service;
 use std::process::Command;
@@ -14,8 +14,8 @@ use std::process::Command;
 pub(crate) mod service;
 
 #[tokio::test]
-async fn a_bid_that_is_too_low_for_good_is_answered_by_the_nodes_own_replica() {
-    let kit = Kit::new().await;
+async fn a_low_bid_is_rejected_by_the_local_replica() {
+    let kit = TestEdge::new().await;
     let (seller, ann, bob) = (
         kit.guest("seller").await,
         kit.guest("bidder").await,
@@ -23,9 +23,9 @@ async fn a_bid_that_is_too_low_for_good_is_answered_by_the_nodes_own_replica() {
     );
     kit.live(&seller, "tea").await;
     kit.fake.replica_here();
-    let (mut first, mut second) = (kit.signed(&ann).await, kit.signed(&bob).await);
+    let (mut first, mut second) = (kit.authed_socket(&ann).await, kit.authed_socket(&bob).await);
     assert_eq!(first.bid("tea", "k", 2_000).await["verdict"]["ok"], true);
-    let before = kit.fake.asked_count();
+    let before = kit.fake.command_count();
     for (what, id, amount, ok, code) in [
         ("too low", "l", 1_500, false, json!("low")),
         ("the same again", "l", 1_500, false, json!("low")),
@@ -45,28 +45,35 @@ async fn a_bid_that_is_too_low_for_good_is_answered_by_the_nodes_own_replica() {
     );
     let (status, problem) = kit.bid("tea", &bob, "over-http", 1_500).await;
     assert_eq!((status.as_u16(), &problem["code"]), (409, &json!("low")), "{problem}");
-    assert_eq!(kit.fake.asked_count(), before, "no leader was asked");
+    assert_eq!(kit.fake.command_count(), before, "no leader was asked");
     assert_eq!(second.bid("tea", "m", 3_000).await["verdict"]["ok"], true);
-    assert_eq!(kit.fake.asked_count(), before + 1, "a bid that may win is the leader's");
+    assert_eq!(
+        kit.fake.command_count(),
+        before + 1,
+        "a bid that may win is the leader's"
+    );
 }
 
 #[tokio::test]
-async fn a_bid_of_somebody_signed_in_asks_for_its_verdict_and_nothing_else() {
-    let kit = Kit::new().await;
+async fn a_registered_users_bid_costs_one_shard_request() {
+    let kit = TestEdge::new().await;
     let (seller, guest, ann) = (kit.guest("seller").await, kit.guest("bidder").await, kit.member("ann"));
     kit.live(&seller, "tea").await;
-    let mut ws = kit.signed(&ann).await;
+    let mut ws = kit.authed_socket(&ann).await;
     let first = ws.bid("tea", "first", 1_000).await;
     assert_eq!(first["verdict"]["ok"], true, "{first}");
     // The auction is added to the bidder's index once, asynchronously.
     let (auction, add, drop) = (Id::parse("tea").unwrap(), Ties::BIDS, Ties::default());
-    kit.fake.accounts.is_asked(&Wish::Note { auction, add, drop }).await;
-    let before = (kit.fake.asked_count(), kit.fake.accounts.asked_count());
+    kit.fake
+        .accounts
+        .wait_for_command(&Wish::Note { auction, add, drop })
+        .await;
+    let before = (kit.fake.command_count(), kit.fake.accounts.command_count());
     for n in 1..=20 {
         let (status, verdict) = kit.bid("tea", &guest, &format!("g{n}"), 1_000 + n * 300).await;
         assert_eq!(status, 200, "{verdict}");
-        let told = ws.bid("tea", &format!("ws{n}"), 1_100 + n * 300).await;
-        assert_eq!(told["verdict"]["ok"], true, "{told}");
+        let response = ws.bid("tea", &format!("ws{n}"), 1_100 + n * 300).await;
+        assert_eq!(response["verdict"]["ok"], true, "{response}");
         let (status, refused) = kit.bid("tea", &ann, &format!("http{n}"), 1_200 + n * 300).await;
         assert_eq!(
             (status.as_u16(), &refused["code"]),
@@ -74,7 +81,7 @@ async fn a_bid_of_somebody_signed_in_asks_for_its_verdict_and_nothing_else() {
             "{refused}"
         );
     }
-    let after = (kit.fake.asked_count(), kit.fake.accounts.asked_count());
+    let after = (kit.fake.command_count(), kit.fake.accounts.command_count());
     assert_eq!(
         after,
         (before.0 + 60, before.1),
@@ -83,19 +90,19 @@ async fn a_bid_of_somebody_signed_in_asks_for_its_verdict_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn who_finds_no_room_is_told_at_once_when_to_come_back_and_the_rest_is_judged() {
-    let kit = Kit::new().await;
+async fn excess_bids_are_shed_with_a_retry_delay() {
+    let kit = TestEdge::new().await;
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
     kit.live(&seller, "tea").await;
     // Three edges get a credit of eight each.
     kit.fake.drains(24);
     let stalled = kit.fake.stall().await;
-    let mut ws = kit.signed(&bidder).await;
+    let mut ws = kit.authed_socket(&bidder).await;
     for n in 0..64 {
         ws.send(json!({"t": "bid", "a": "tea", "id": format!("k{n}"), "amount": 1_000}))
             .await;
     }
-    let mut turned = Vec::new();
+    let mut shed = Vec::new();
     for _ in 0..52 {
         let frame = ws.until(&["verdict"]).await;
         assert_eq!(
@@ -104,28 +111,28 @@ async fn who_finds_no_room_is_told_at_once_when_to_come_back_and_the_rest_is_jud
         );
         let wait = frame["problem"]["retry_after_ms"].as_u64().unwrap();
         assert!((40..=2_000).contains(&wait), "{frame}");
-        turned.push(frame["id"].as_str().unwrap().to_owned());
+        shed.push(frame["id"].as_str().unwrap().to_owned());
     }
     drop(stalled);
     for _ in 0..12 {
         let frame = ws.until(&["verdict"]).await;
         assert!(frame["verdict"].is_object(), "{frame}");
-        assert!(!turned.contains(&frame["id"].as_str().unwrap().to_owned()), "{frame}");
+        assert!(!shed.contains(&frame["id"].as_str().unwrap().to_owned()), "{frame}");
     }
-    let again = ws.bid("tea", &turned[0], 1_000).await;
+    let again = ws.bid("tea", &shed[0], 1_000).await;
     assert!(again["verdict"].is_object(), "there is room again: {again}");
 }
 
 #[tokio::test]
-async fn how_many_people_came_is_known_though_redis_has_forgotten_them() {
+async fn the_unique_viewer_count_survives_a_redis_flush() {
     let home = tempfile::tempdir().unwrap();
     let redis = Service::start("redis", home.path(), &[]);
-    let commons = Commons::open(redis.says("REDIS")).unwrap();
-    let kit = Kit::wired(options(), |ports| Ports { commons, ..ports }).await;
+    let commons = RedisState::open(redis.says("REDIS")).unwrap();
+    let kit = TestEdge::with_ports(options(), |ports| Ports { commons, ..ports }).await;
     let seller = kit.guest("seller").await;
     kit.live(&seller, "tea").await;
-    let mut ann = kit.signed(&kit.member("ann")).await;
-    let mut bob = kit.signed(&kit.member("bob")).await;
+    let mut ann = kit.authed_socket(&kit.member("ann")).await;
+    let mut bob = kit.authed_socket(&kit.member("bob")).await;
     ann.join("tea").await;
     bob.join("tea").await;
     while ann.until(&["counts"]).await["came"] != 2 {}
@@ -133,7 +140,7 @@ async fn how_many_people_came_is_known_though_redis_has_forgotten_them() {
         .args(["-u", redis.says("REDIS"), "flushall"])
         .status();
     assert!(forgets.unwrap().success());
-    let mut cat = kit.signed(&kit.member("cat")).await;
+    let mut cat = kit.authed_socket(&kit.member("cat")).await;
     cat.join("tea").await;
     // Redis now knows only the last viewer.
     let came = loop {

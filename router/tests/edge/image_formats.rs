@@ -1,8 +1,8 @@
 //! AVIF and WebP negotiation, and cache validation of item images.
 
 use crate::{
-    fake::pictures::NOW_MS,
-    kit::{Kit, options},
+    fake::media::NOW_MS,
+    harness::{TestEdge, options},
 };
 use auction::{
     Actor, Id, Rights,
@@ -16,7 +16,7 @@ use serde_json::json;
 use std::sync::Arc;
 
 /// Returns the status, the content type and whether the response is immutable.
-async fn got(kit: &Kit, path: &str, accept: &str) -> (u16, String, bool) {
+async fn got(kit: &TestEdge, path: &str, accept: &str) -> (u16, String, bool) {
     let asked = kit.http.get(kit.url(&format!("/goods/tea/{path}")));
     let answer = asked.header("accept", accept).send().await.unwrap();
     let text = |name: &str| answer.headers()[name].to_str().unwrap().to_owned();
@@ -25,13 +25,13 @@ async fn got(kit: &Kit, path: &str, accept: &str) -> (u16, String, bool) {
 }
 
 #[tokio::test]
-async fn avif_comes_once_it_is_there_and_webp_until_then() {
+async fn avif_falls_back_to_webp_until_it_exists() {
     let store = Store::new(Arc::new(InMemory::new()), Path::default(), None, true);
     let goods = Some(store.clone());
-    let kit = Kit::wired(options(), |ports| Ports { goods, ..ports }).await;
+    let kit = TestEdge::with_ports(options(), |ports| Ports { goods, ..ports }).await;
     let sue = kit.guest("seller").await;
     kit.live(&sue, "tea").await;
-    kit.fake.goods.begun("tea", "photo", 1);
+    kit.fake.goods.add_claimed("tea", "photo", 1);
     let ready = Ask {
         auction: Id::parse("tea").unwrap(),
         actor: Actor {
@@ -45,11 +45,11 @@ async fn avif_comes_once_it_is_there_and_webp_until_then() {
             said: json!({"w": 320, "h": 200, "sizes": [320], "blur": ""}).to_string(),
         },
     };
-    kit.fake.goods.ask(ready, |_| None).unwrap();
+    kit.fake.goods.apply(ready, |_| None).unwrap();
     let both = "image/avif,image/webp,*/*;q=0.8";
     let (avif, webp) = ("image/avif", "image/webp");
     // file added | path | Accept | status, content type, immutable
-    for (there, path, accept, told) in [
+    for (there, path, accept, response) in [
         ("w320.webp", "photo/w320.webp", both, (200, webp, true)),
         ("w320.webp", "photo/w320.avif", both, (200, webp, false)),
         ("w320.webp", "cover", both, (200, webp, false)),
@@ -69,21 +69,28 @@ async fn avif_comes_once_it_is_there_and_webp_until_then() {
             .await
             .unwrap();
         let (status, kind, keep) = got(&kit, path, accept).await;
-        assert_eq!((status, kind.as_str(), keep), told, "{path} for {accept}, with {there}");
+        assert_eq!(
+            (status, kind.as_str(), keep),
+            response,
+            "{path} for {accept}, with {there}"
+        );
     }
 }
 
 #[tokio::test]
-async fn a_picture_that_was_taken_away_is_good_to_no_cache() {
+async fn a_deleted_image_is_not_revalidated() {
     let store = Store::new(Arc::new(InMemory::new()), Path::default(), None, true);
     let goods = Some(store.clone());
-    let kit = Kit::wired(options(), |ports| Ports { goods, ..ports }).await;
+    let kit = TestEdge::with_ports(options(), |ports| Ports { goods, ..ports }).await;
     // Returns the status and ETag of a conditional request.
     let look = async |file: &str, tag: &str| {
         let asked = kit.http.get(kit.url(&format!("/goods/tea/photo/{file}")));
-        let told = asked.header("if-none-match", tag).send().await.unwrap();
-        let tag = told.headers().get("etag").map(|tag| tag.to_str().unwrap().to_owned());
-        (told.status().as_u16(), tag)
+        let response = asked.header("if-none-match", tag).send().await.unwrap();
+        let tag = response
+            .headers()
+            .get("etag")
+            .map(|tag| tag.to_str().unwrap().to_owned());
+        (response.status().as_u16(), tag)
     };
     let pixels = Bytes::from_static(b"pixels");
     // The AVIF request is served by the WebP fallback.
