@@ -76,11 +76,11 @@ async fn every_frame_completes_on_an_impaired_network() {
         .await;
         assert_eq!(seen.connections, 1, "seed {SEED}: {seen:?}");
     }
-    let seen = link.seen();
+    let seen = link.stats();
     eprintln!("link: {seen:?}");
-    let back = seen.back;
+    let back = seen.reverse;
     assert!(
-        back.lost >= 10 && back.doubled >= 10 && back.held_back >= 10,
+        back.lost >= 10 && back.duplicated >= 10 && back.reordered >= 10,
         "seed {SEED}: the link impaired too few packets: {seen:?}"
     );
     for (viewer, _) in viewers {

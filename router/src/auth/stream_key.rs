@@ -1,15 +1,15 @@
-//! Stream keys: tokens for encoders, good for publishing to one auction and for nothing else.
+//! Stream keys: JWTs that allow an encoder to publish to one auction and nothing else.
 //!
-//! What is pasted into an encoder stays in its settings, and in every copy of them; a seller's own token there would open all that
-//! the seller may do. A key is for an audience of its own, so whoever verifies people refuses it, an older node too.
+//! An encoder keeps its credential in its settings, where a seller's access token would expose all of the seller's
+//! rights. A stream key has its own audience, so access token verification rejects it, even on older nodes.
 
-use super::{Refused, Tokens, User};
+use super::{TokenError, Tokens, User};
 use auction::{AuctionId, Id, Rights};
 
 pub(super) const AUDIENCE: &str = "rushroom-publish";
 
 impl Tokens {
-    /// A key for this seller's auction, and when it ends (unix ms). `None` only if signing itself fails.
+    /// Issues a stream key and returns it with its expiry in Unix milliseconds. `None` only if signing fails.
     pub(crate) fn mint_stream_key(&self, seller: &User, auction: &AuctionId) -> Option<(String, u64)> {
         let publisher = User {
             rights: Rights::SELLER,
@@ -20,20 +20,20 @@ impl Tokens {
         Some((token, publisher.expires_at_ms))
     }
 
-    /// Who publishes with this token, and to which auction alone (`None`: to any of theirs).
-    pub(crate) fn verify_publisher(&self, token: &str) -> Result<(User, Option<AuctionId>), Refused> {
+    /// Verifies a stream key or an access token. Returns the user and, for a stream key, its auction.
+    pub(crate) fn verify_publisher(&self, token: &str) -> Result<(User, Option<AuctionId>), TokenError> {
         let mut claims = self.ring.load().claims(token)?;
-        let only = match claims.auction.take() {
-            Some(auction) => Some(Id::parse(&auction).ok_or(Refused::Malformed)?),
-            // A key that names no auction is for none.
-            None if claims.aud == AUDIENCE => return Err(Refused::Malformed),
+        let scope = match claims.auction.take() {
+            Some(auction) => Some(Id::parse(&auction).ok_or(TokenError::Malformed)?),
+            // A stream key without an auction must not grant access to all of them.
+            None if claims.aud == AUDIENCE => return Err(TokenError::Malformed),
             None => None,
         };
         let user = claims.user()?;
-        if self.denied.holds(&user) {
-            return Err(Refused::Denied);
+        if self.revocations.contains(&user) {
+            return Err(TokenError::Denied);
         }
-        Ok((user, only))
+        Ok((user, scope))
     }
 }
 
@@ -44,7 +44,7 @@ mod tests {
     use crate::options::{Options, Secret};
 
     #[test]
-    fn a_key_proves_a_publisher_of_one_auction_and_nobody_else() {
+    fn a_stream_key_only_publishes_to_its_auction() {
         let tokens = Tokens::new(&Options {
             token_secret: Secret::of(b"ours"),
             ..Options::default()
@@ -54,26 +54,26 @@ mod tests {
         let (own, seller) = tokens.mint(&id("ann"), "Ann", rights).unwrap();
         let (key, _) = tokens.mint_stream_key(&seller, &id("tea")).unwrap();
         let nowhere = tokens.sign(&seller, AUDIENCE, None).unwrap();
-        // what | token | who it proves | where they publish
+        // description | token | result as an access token | result as a publisher token
         let table = [
             ("her own token", own, Ok("ann"), Ok(None)),
-            ("a key", key, Err(Refused::StreamKey), Ok(Some("tea"))),
+            ("a key", key, Err(TokenError::StreamKey), Ok(Some("tea"))),
             (
                 "a key to nowhere",
                 nowhere,
-                Err(Refused::StreamKey),
-                Err(Refused::Malformed),
+                Err(TokenError::StreamKey),
+                Err(TokenError::Malformed),
             ),
         ];
-        for (what, token, person, place) in table {
+        for (what, token, person, target) in table {
             let (proved, publishes) = (tokens.verify(&token), tokens.verify_publisher(&token));
             assert_eq!(
                 proved.as_ref().map(|user| user.id.as_str()),
                 person.as_ref().copied(),
                 "{what}"
             );
-            let only = publishes.as_ref().map(|(_, only)| only.as_ref().map(Id::as_str));
-            assert_eq!(only, place.as_ref().copied(), "{what}");
+            let scope = publishes.as_ref().map(|(_, scope)| scope.as_ref().map(Id::as_str));
+            assert_eq!(scope, target.as_ref().copied(), "{what}");
         }
         let (key, _) = tokens.mint_stream_key(&seller, &id("tea")).unwrap();
         assert_eq!(
@@ -82,8 +82,8 @@ mod tests {
             "no more than it needs"
         );
         let (own, ann) = tokens.mint(&id("ann"), "Ann", rights).unwrap();
-        tokens.deny(&ann.id, ann.expires_at_ms);
+        tokens.revoke(&ann.id, ann.expires_at_ms);
         let publishes = tokens.verify_publisher(&own);
-        assert_eq!(publishes, Err(Refused::Denied), "signed out everywhere");
+        assert_eq!(publishes, Err(TokenError::Denied), "signed out everywhere");
     }
 }

@@ -1,4 +1,4 @@
-//! The accounts of the cluster in memory: the real rules, in one shard, on a clock that stands.
+//! In-memory accounts: the real state machine in one shard, with a frozen clock.
 
 use auction::{
     Id,
@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// Somebody signs in: their session is `s`.
+/// A login that creates the session `s`.
 pub(crate) fn sign_in(name: &str) -> Wish {
     Wish::SignIn {
         issuer: "https://id.example".into(),
@@ -23,32 +23,30 @@ pub(crate) fn sign_in(name: &str) -> Wish {
 #[derive(Default)]
 pub(crate) struct Accounts {
     people: Mutex<People>,
-    /// What they were asked.
-    wishes: watch::Sender<Vec<Wish>>,
+    /// Every command received.
+    commands: watch::Sender<Vec<Wish>>,
 }
 
 impl Accounts {
-    /// Has something asked of an account.
-    pub(crate) fn ask(&self, person: &Id, wish: Wish) -> Told {
+    pub(crate) fn apply(&self, person: &Id, command: Wish) -> Told {
         let ask = Ask {
             person: person.clone(),
             now_ms: 1,
-            wish: wish.clone(),
+            wish: command.clone(),
         };
-        let told = self.people.lock().apply(&ask);
-        self.wishes.send_modify(|wishes| wishes.push(wish));
-        told
+        let response = self.people.lock().apply(&ask);
+        self.commands.send_modify(|commands| commands.push(command));
+        response
     }
 
-    /// Waits until that was asked of some account.
-    pub(crate) async fn is_asked(&self, wish: &Wish) {
-        let mut wishes = self.wishes.subscribe();
-        wishes.wait_for(|wishes| wishes.contains(wish)).await.unwrap();
+    /// Waits until some account has received this command.
+    pub(crate) async fn wait_for_command(&self, command: &Wish) {
+        let mut commands = self.commands.subscribe();
+        commands.wait_for(|commands| commands.contains(command)).await.unwrap();
     }
 
-    /// How often they were asked anything.
-    pub(crate) fn asked_count(&self) -> usize {
-        self.wishes.borrow().len()
+    pub(crate) fn command_count(&self) -> usize {
+        self.commands.borrow().len()
     }
 
     pub(crate) fn listening(&self) -> Vec<Arc<Person>> {

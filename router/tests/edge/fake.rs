@@ -1,7 +1,7 @@
-//! A cluster in memory: three nodes, one of them leads, the real `auction::Shard` judges. Time moves only when a test moves
-//! it. Faults are said, not dealt: a node is down, a reply is scripted, a feed is cut.
+//! An in-memory cluster of three nodes around a real `auction::Shard`. Tests advance its clock and inject faults
+//! explicitly: a node down, a scripted reply, a cut feed.
 
-pub(crate) mod pictures;
+pub(crate) mod media;
 mod streams;
 
 use crate::{
@@ -22,10 +22,10 @@ use futures_util::{StreamExt, stream, stream::BoxStream};
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId, ShardId};
 use router::{
-    chat::{DeskLimits, Hall, Rules},
+    chat::{ChatLimits, ChatRegistry, Rules},
     ports::{
-        Admin, AdminChange, AdminFounding, AdminImage, AdminStep, ChatLine, Chats, ClockEstimate, ClusterMapSource,
-        Freshness, PortError, Shards,
+        Admin, AdminChange, AdminStep, ChatLine, Chats, ClockEstimate, ClusterMapSource, Freshness, PortError,
+        RestoreRequest, ShardBackup, Shards,
     },
 };
 use std::{
@@ -40,49 +40,48 @@ struct Inner {
     orders: Orders,
     now: Stamp,
     leader: u64,
-    /// What `Shards::leader` says, if not the truth.
-    rumour: Option<u64>,
+    /// Overrides the leader that `Shards::leader` reports.
+    reported_leader: Option<u64>,
     down: BTreeSet<u64>,
     epoch: u64,
-    /// Replies given instead of the judge's; `true`: after judging (the answer was lost).
+    /// Replies to return instead of verdicts. `true` applies the command first, as if the response were lost.
     scripted: VecDeque<(Reply, bool)>,
     asked: Vec<(u64, Option<Id>)>,
-    /// What those commands said of when they were first sent.
+    /// The `first_sent` of each command received.
     sent: Vec<Option<u64>>,
     followers: BTreeMap<AuctionId, Vec<(u64, mpsc::UnboundedSender<FeedItem>)>>,
-    /// Followers of these nodes hear nothing, though their streams stay open.
+    /// Feeds from these nodes stay open but deliver nothing.
     mute: BTreeSet<u64>,
     held: bool,
     chat_epoch: u64,
     stopped: Vec<u64>,
-    /// This edge's node has a replica that can be asked without a wait.
+    /// The edge's node has a local replica.
     replica_here: bool,
-    /// What the leader says that it drains.
+    /// The leader's admission credit.
     drains: Option<u32>,
-    /// Auctions that no replica gives.
-    unread: BTreeSet<AuctionId>,
-    /// How far a node's replica is.
+    /// Auctions that no replica can read.
+    unreadable: BTreeSet<AuctionId>,
+    /// The last event that each lagging replica has.
     lags: BTreeMap<u64, u64>,
-    /// The newest version that replicas were asked for, as far as there is one.
-    newest_asked: u64,
-    /// Auctions as they were when a node heard the last of them.
+    /// The highest version requested from any replica.
+    max_version_read: u64,
+    /// Stale views held by partitioned nodes.
     old: BTreeMap<(u64, AuctionId), AuctionView>,
 }
 
-/// The cluster.
 #[derive(Clone)]
 pub(crate) struct Fake {
     inner: Arc<Mutex<Inner>>,
     map: watch::Sender<Arc<ClusterMap>>,
     clock_news: watch::Sender<u64>,
-    hall: Hall,
+    hall: ChatRegistry,
     slow: Arc<tokio::sync::Mutex<()>>,
-    /// After which auction it was asked for those that are over, each time.
-    over_asked: watch::Sender<Vec<Option<AuctionId>>>,
-    /// What is over after this one isn't said.
-    over_held: watch::Sender<Option<AuctionId>>,
+    /// The cursor of each request for closed auctions.
+    closed_page_requests: watch::Sender<Vec<Option<AuctionId>>>,
+    /// Requests for closed auctions with this cursor block.
+    blocked_cursor: watch::Sender<Option<AuctionId>>,
     pub(crate) accounts: Arc<Accounts>,
-    pub(crate) goods: Arc<pictures::Pictures>,
+    pub(crate) goods: Arc<media::FakeMedia>,
 }
 
 fn id(text: &str) -> Id {
@@ -103,7 +102,7 @@ impl Fake {
             orders: Orders::default(),
             now: Stamp(1_000),
             leader: 2,
-            rumour: None,
+            reported_leader: None,
             down: BTreeSet::new(),
             epoch: 7,
             scripted: VecDeque::new(),
@@ -116,25 +115,25 @@ impl Fake {
             stopped: Vec::new(),
             replica_here: false,
             drains: None,
-            unread: BTreeSet::new(),
+            unreadable: BTreeSet::new(),
             lags: BTreeMap::new(),
-            newest_asked: 0,
+            max_version_read: 0,
             old: BTreeMap::new(),
         };
         Fake {
             inner: Arc::new(Mutex::new(inner)),
             map: watch::channel(Arc::new(map::three_nodes())).0,
             clock_news: watch::Sender::new(0),
-            hall: Hall::new(DeskLimits::default(), router::Commons::default()),
+            hall: ChatRegistry::new(ChatLimits::default(), router::RedisState::default()),
             slow: Arc::default(),
-            over_asked: watch::Sender::default(),
-            over_held: watch::Sender::default(),
+            closed_page_requests: watch::Sender::default(),
+            blocked_cursor: watch::Sender::default(),
             accounts: Arc::default(),
             goods: Arc::default(),
         }
     }
 
-    // ---- what tests do to it
+    // Test controls.
 
     pub(crate) fn script(&self, reply: Reply, after_judging: bool) {
         self.inner.lock().scripted.push_back((reply, after_judging));
@@ -164,58 +163,62 @@ impl Fake {
         self.inner.lock().drains = Some(commands);
     }
 
-    /// Nothing is answered until the guard is dropped.
+    /// Blocks all commands until the guard is dropped.
     pub(crate) async fn stall(&self) -> tokio::sync::OwnedMutexGuard<()> {
         self.slow.clone().lock_owned().await
     }
 
-    /// No replica gives this auction (`None`: all are given again).
-    pub(crate) fn unread(&self, auction: Option<&str>) {
-        self.inner.lock().unread = auction.map(id).into_iter().collect();
+    /// Makes an auction unreadable. `None` restores it.
+    pub(crate) fn make_unreadable(&self, auction: Option<&str>) {
+        self.inner.lock().unreadable = auction.map(id).into_iter().collect();
     }
 
-    /// This node's replica has got no further than this event of each auction.
+    /// Limits a node's replica to events up to `upto`.
     pub(crate) fn lags(&self, node: u64, upto: u64) {
         self.inner.lock().lags.insert(node, upto);
     }
 
-    /// The newest version that was ever asked of a replica. (A real one waits for it.)
-    pub(crate) fn newest_asked(&self) -> u64 {
-        self.inner.lock().newest_asked
+    /// The highest version requested from a replica. A real replica would wait for it.
+    pub(crate) fn max_version_read(&self) -> u64 {
+        self.inner.lock().max_version_read
     }
 
-    /// This node's replica hears no more, and has an auction as it is now.
-    pub(crate) fn stands(&self, node: u64, auction: &str) {
+    /// Partitions a node, which keeps the auction's current view.
+    pub(crate) fn partition(&self, node: u64, auction: &str) {
         let mut inner = self.inner.lock();
         let view = inner.shard.view(&id(auction)).unwrap();
         inner.old.insert((node, id(auction)), view);
         inner.mute.insert(node);
     }
 
-    /// Whoever asks what is over after this auction waits, until another is held or none.
-    pub(crate) fn hold_over(&self, after: Option<&str>) {
-        self.over_held.send_replace(after.map(id));
+    /// Blocks requests for closed auctions with this cursor, until the next call.
+    pub(crate) fn block_closed_page(&self, after: Option<&str>) {
+        self.blocked_cursor.send_replace(after.map(id));
     }
 
-    /// Waits until it was asked what is over after this auction.
-    pub(crate) async fn over_is_asked(&self, after: &str) {
+    /// Waits for a request for closed auctions with this cursor.
+    pub(crate) async fn wait_closed_page(&self, after: &str) {
         let after = Some(id(after));
-        let mut asked = self.over_asked.subscribe();
+        let mut asked = self.closed_page_requests.subscribe();
         asked.wait_for(|asked| asked.contains(&after)).await.unwrap();
     }
 
-    /// How often it was asked, of whichever shard.
-    pub(crate) fn over_asked(&self, after: &str) -> usize {
+    /// Counts those requests across all shards.
+    pub(crate) fn closed_page_count(&self, after: &str) -> usize {
         let after = Some(id(after));
-        self.over_asked.borrow().iter().filter(|asked| **asked == after).count()
+        self.closed_page_requests
+            .borrow()
+            .iter()
+            .filter(|asked| **asked == after)
+            .count()
     }
 
-    /// Commands that were asked of shards so far.
-    pub(crate) fn asked_count(&self) -> usize {
+    /// Number of commands received.
+    pub(crate) fn command_count(&self) -> usize {
         self.inner.lock().asked.len()
     }
 
-    /// The node knows no map yet (true), or has it (false).
+    /// Removes or restores the cluster map.
     pub(crate) fn mapless(&self, mapless: bool) {
         let shards = if mapless { 0 } else { 2 };
         self.map.send_modify(|map| {
@@ -226,13 +229,13 @@ impl Fake {
         });
     }
 
-    /// There are so many shards from now on, and this edge's node has none of them.
+    /// Switches to a map with this many shards, none of them on the edge's node.
     pub(crate) fn elsewhere(&self, shards: u32) {
         self.map.send_replace(Arc::new(map::elsewhere(shards)));
     }
 
-    pub(crate) fn rumour(&self, node: Option<u64>) {
-        self.inner.lock().rumour = node;
+    pub(crate) fn report_leader(&self, node: Option<u64>) {
+        self.inner.lock().reported_leader = node;
     }
 
     pub(crate) fn mute(&self, node: u64) {
@@ -244,7 +247,7 @@ impl Fake {
         self.clock_news.send_modify(|n| *n += 1);
     }
 
-    /// A restore: the same auctions, another epoch; every feed ends.
+    /// Simulates a restore: starts a new epoch and ends every feed.
     pub(crate) fn restore(&self) {
         let mut inner = self.inner.lock();
         inner.epoch += 1;
@@ -270,11 +273,11 @@ impl Fake {
         self.hall.retain(|_| false);
     }
 
-    pub(crate) fn asked(&self) -> Vec<u64> {
+    pub(crate) fn targets(&self) -> Vec<u64> {
         self.inner.lock().asked.iter().map(|(n, _)| *n).collect()
     }
 
-    /// What the commands that were asked of shards said of when they were first sent.
+    /// The `first_sent` of each command received.
     pub(crate) fn sent(&self) -> Vec<Option<u64>> {
         self.inner.lock().sent.clone()
     }
@@ -283,19 +286,18 @@ impl Fake {
         self.inner.lock().stopped.clone()
     }
 
-    /// What the clock reads.
     pub(crate) fn now(&self) -> u64 {
         self.inner.lock().now.0
     }
 
-    /// Moves the clock: what is due happens.
+    /// Advances the clock and fires due timers.
     pub(crate) fn advance(&self, ms: u64) {
         let mut inner = self.inner.lock();
         inner.now = inner.now.plus(ms);
         inner.apply(Vec::new());
     }
 
-    /// A command as from nowhere (a bot on another edge).
+    /// Applies a command directly, as if it came through another edge.
     pub(crate) fn act(&self, auction: &str, who: &str, action: Action) -> auction::Verdict {
         let mut inner = self.inner.lock();
         let rights = Rights::BIDDER
@@ -383,17 +385,17 @@ impl Inner {
 
 #[async_trait]
 impl Shards for Fake {
-    fn settled(&self, _: ShardId, command: &Command) -> Option<Verdict> {
+    fn local_verdict(&self, _: ShardId, command: &Command) -> Option<Verdict> {
         let inner = self.inner.lock();
         inner.replica_here.then(|| inner.shard.settled(command))?
     }
 
-    fn drains(&self, _: ShardId) -> Option<u32> {
+    fn admission_credit(&self, _: ShardId) -> Option<u32> {
         self.inner.lock().drains
     }
 
     async fn submit(&self, node: NodeId, _: ShardId, _: u64, command: Command) -> Reply {
-        // Whoever wants to see what waits behind this holds it here.
+        // `stall` holds this lock to block commands.
         let _slow = self.slow.clone().lock_owned().await;
         let mut inner = self.inner.lock();
         inner.asked.push((node.0, command.id.clone()));
@@ -402,7 +404,7 @@ impl Shards for Fake {
             return Reply::Unknown;
         }
         if let Some((reply, after)) = inner.scripted.pop_front() {
-            // Whatever it was, it took its time.
+            // A scripted reply takes time too.
             inner.now = inner.now.plus(1);
             if after {
                 inner.judge(command);
@@ -428,10 +430,10 @@ impl Shards for Fake {
             Freshness::Linear => inner.leads(node)?,
             Freshness::AtLeast(least) => {
                 inner.reach(node)?;
-                inner.newest_asked = least.max(inner.newest_asked);
+                inner.max_version_read = least.max(inner.max_version_read);
             }
         }
-        if inner.unread.contains(auction) {
+        if inner.unreadable.contains(auction) {
             return Err(PortError::Unreachable(node.0));
         }
         if let (Freshness::AtLeast(least), Some(old)) = (fresh, inner.old.get(&(node.0, auction.clone())))
@@ -442,12 +444,12 @@ impl Shards for Fake {
         inner.shard.view(auction).ok_or(PortError::NotFound)
     }
 
-    async fn person(&self, node: NodeId, _: ShardId, person: &Id, wish: Wish) -> Result<Told, PortError> {
+    async fn account_command(&self, node: NodeId, _: ShardId, person: &Id, command: Wish) -> Result<Told, PortError> {
         self.inner.lock().leads(node)?;
-        Ok(self.accounts.ask(person, wish))
+        Ok(self.accounts.apply(person, command))
     }
 
-    fn listening(&self) -> Vec<Arc<Person>> {
+    fn push_subscribers(&self) -> Vec<Arc<Person>> {
         self.accounts.listening()
     }
 
@@ -455,7 +457,7 @@ impl Shards for Fake {
         self.inner.lock().orders.uncleared().collect()
     }
 
-    async fn deal(
+    async fn order_command(
         &self,
         node: NodeId,
         _: ShardId,
@@ -488,10 +490,12 @@ impl Shards for Fake {
             return Ok(self.goods.of(auction));
         };
         inner.leads(node)?;
-        Ok(self.goods.ask(ask, |auction| inner.shard.seller(auction, Door::Goods)))
+        Ok(self
+            .goods
+            .apply(ask, |auction| inner.shard.seller(auction, Door::Goods)))
     }
 
-    fn undone(&self) -> Vec<Job> {
+    fn pending_jobs(&self) -> Vec<Job> {
         let map = self.map.borrow().clone();
         let is_here = |job: &Job| map.replica_on(map.shard_of(job.auction.as_str()), self.me()).is_some();
         let mut jobs = self.goods.jobs(&Sought::Free, usize::MAX);
@@ -500,7 +504,7 @@ impl Shards for Fake {
     }
 
     async fn jobs(&self, node: NodeId, sought: &Sought, limit: usize) -> Result<Vec<Job>, PortError> {
-        self.goods.question(node.0, sought);
+        self.goods.record_query(node.0, sought);
         match self.inner.lock().leads(node) {
             Err(PortError::NotLeader { .. }) => Ok(Vec::new()),
             leads => leads.map(|()| self.goods.jobs(sought, limit)),
@@ -518,15 +522,16 @@ impl Shards for Fake {
             .collect())
     }
 
-    async fn over(
+    async fn closed_ids(
         &self,
         node: NodeId,
         shard: ShardId,
         after: Option<&AuctionId>,
         limit: usize,
     ) -> Result<Vec<AuctionId>, PortError> {
-        self.over_asked.send_modify(|asked| asked.push(after.cloned()));
-        let mut held = self.over_held.subscribe();
+        self.closed_page_requests
+            .send_modify(|asked| asked.push(after.cloned()));
+        let mut held = self.blocked_cursor.subscribe();
         let held = held.wait_for(|held| held.is_none() || held.as_ref() != after).await;
         held.map_err(|_| PortError::Unreachable(node.0))?;
         let inner = self.inner.lock();
@@ -594,13 +599,13 @@ impl Shards for Fake {
         })
     }
 
-    fn clock_news(&self) -> watch::Receiver<u64> {
+    fn clock_changes(&self) -> watch::Receiver<u64> {
         self.clock_news.subscribe()
     }
 
     fn leader(&self, _: ShardId) -> Option<NodeId> {
         let inner = self.inner.lock();
-        inner.rumour.map(NodeId).or(inner.hint())
+        inner.reported_leader.map(NodeId).or(inner.hint())
     }
 }
 
@@ -622,7 +627,7 @@ impl Chats for Fake {
             inner.leads(node)?;
             inner.chat_epoch
         };
-        Ok(self.hall.say(auction, epoch, line, &Rules::default())?)
+        Ok(self.hall.post(auction, epoch, line, &Rules::default())?)
     }
 
     async fn follow(
@@ -657,27 +662,27 @@ impl Admin for Fake {
         Ok(serde_json::json!({"change": format!("{:?}", ask.change), "newest": ask.newest}))
     }
 
-    async fn image(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<AdminImage, serde_json::Value> {
+    async fn image(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, serde_json::Value> {
         if shard != ShardId(3) {
             return Err(serde_json::json!({"refused": {"code": "not_leader"}}));
         }
-        Ok(AdminImage {
+        Ok(ShardBackup {
             head: serde_json::json!({"shard": 3, "who": who}),
             body: (!dry_run).then(|| bytes::Bytes::from_static(b"all of it")),
         })
     }
 
-    /// Tells what it was asked for; without a reason it refuses.
-    fn found(&self, ask: AdminFounding) -> BoxStream<'static, AdminStep> {
+    /// Echoes the request, and rejects it without `force`.
+    fn restore(&self, ask: RestoreRequest) -> BoxStream<'static, AdminStep> {
         let image = ask
             .image
             .as_ref()
             .map(|image| String::from_utf8_lossy(image).into_owned());
-        let told = serde_json::json!({
+        let response = serde_json::json!({
             "shard": ask.shard.0, "who": ask.who, "why": ask.force, "dry_run": ask.dry_run, "image": image,
         });
         let last = match ask.force {
-            Some(_) => AdminStep::Done(told),
+            Some(_) => AdminStep::Done(response),
             None => AdminStep::Refused(serde_json::json!({"refused": {"code": "gives_up"}})),
         };
         let first = AdminStep::Progress(serde_json::json!({"step": "weighed"}));

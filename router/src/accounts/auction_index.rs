@@ -1,0 +1,101 @@
+//! Maintains each user's index of the auctions they bid on or sell.
+//!
+//! ```text
+//!   bid accepted --> already sent? --no--> queue --> the user's account, in its own shard
+//! ```
+//!
+//! Updates are asynchronous and best effort: a full queue never delays or fails a bid. They are idempotent, and each
+//! edge deduplicates the ones it remembers. After `MAX_ATTEMPTS` failures an update is forgotten, so that the next bid
+//! sends it again.
+
+use super::name_cache::is_registered;
+use crate::{edge::AppState, metrics, util::bounded::{CacheCapacity, make_room}};
+use auction::{
+    AuctionId, Id,
+    people::{Ties, Wish},
+};
+use parking_lot::Mutex;
+use std::{
+    collections::HashMap,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+use tokio::sync::mpsc;
+
+const QUEUE_CAPACITY: usize = 4_096;
+const MAX_ATTEMPTS: u32 = 5;
+
+type IndexUpdate = (Id, AuctionId, Ties);
+
+/// Deduplicates and queues index updates.
+#[derive(Default)]
+pub(crate) struct IndexQueue {
+    sent: Mutex<HashMap<(Id, AuctionId), Ties>>,
+    queue: OnceLock<mpsc::Sender<IndexUpdate>>,
+}
+
+impl AppState {
+    /// Adds an auction to a user's index. Guests have no account and are skipped.
+    pub(crate) fn index_auction(self: &Arc<Self>, user: &Id, auction: &AuctionId, tie: Ties) {
+        if !is_registered(user) {
+            return;
+        }
+        let key = (user.clone(), auction.clone());
+        {
+            let mut sent = self.index_queue.sent.lock();
+            if sent.get(&key).is_some_and(|ties| ties.any(tie)) {
+                return;
+            }
+            let capacity = CacheCapacity::of(self.options.cache_bytes).index_entries;
+            make_room(&mut sent, capacity, |_| false);
+            let earlier = sent.get(&key).map_or(0, |ties| ties.0);
+            sent.insert(key.clone(), Ties(earlier | tie.0));
+        }
+        let queue = self.index_queue.queue.get_or_init(|| {
+            let (queue, updates) = mpsc::channel(QUEUE_CAPACITY);
+            tokio::spawn(send_updates(Arc::downgrade(self), updates));
+            queue
+        });
+        if queue.try_send((key.0.clone(), key.1.clone(), tie)).is_err() {
+            metrics::index_update("full");
+            self.index_queue.sent.lock().remove(&key);
+        }
+    }
+
+    /// Removes a deleted auction from a user's index. A lost update is harmless, because lists skip missing auctions.
+    pub(crate) fn unindex_auction(self: &Arc<Self>, user: Id, auction: AuctionId) {
+        if is_registered(&user) {
+            let (state, add, drop) = (self.clone(), Ties::default(), Ties(u8::MAX));
+            tokio::spawn(async move { state.account_command(&user, Wish::Note { auction, add, drop }).await });
+        }
+    }
+}
+
+async fn send_updates(state: std::sync::Weak<AppState>, mut updates: mpsc::Receiver<IndexUpdate>) {
+    while let Some((user, auction, add)) = updates.recv().await {
+        let Some(state) = state.upgrade() else { return };
+        let mut done = false;
+        for attempt in 1..=MAX_ATTEMPTS {
+            let command = Wish::Note {
+                auction: auction.clone(),
+                add,
+                drop: Ties::default(),
+            };
+            match state.account_command(&user, command).await {
+                Ok(_) => done = true,
+                // The account was deleted in the meantime, so there is nothing to retry.
+                Err(problem) if problem.status < 500 => done = true,
+                Err(_) => {
+                    metrics::index_update("again");
+                    tokio::time::sleep(Duration::from_millis(100 << attempt)).await;
+                    continue;
+                }
+            }
+            break;
+        }
+        metrics::index_update(if done { "said" } else { "lost" });
+        if !done {
+            state.index_queue.sent.lock().remove(&(user, auction));
+        }
+    }
+}

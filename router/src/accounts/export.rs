@@ -1,0 +1,299 @@
+//! Account data export: the profile, related auctions, orders, bids and chat messages as one JSON document.
+//!
+//! The export is never truncated. Lists are read page by page under backpressure from the client. If a read fails, the
+//! response is aborted and is not valid JSON.
+
+use super::profile;
+use crate::{
+    edge::AppState,
+    history::{
+        self,
+        records::{OwnChatRecord, SaleRecord},
+    },
+    http::{AuthUser, problem::Problem},
+    ports::Freshness,
+    routing::RouteError,
+    search::{handlers::archive_unavailable, scatter_gather::ListReader},
+};
+use auction::{
+    EventKind, Id,
+    people::{Lot, Person, Ties, Wish},
+};
+use axum::{
+    body::{Body, Bytes},
+    extract::State,
+    http::header,
+    response::IntoResponse,
+};
+use futures_util::{StreamExt, stream};
+use serde::{Serialize, de::DeserializeOwned};
+use std::{collections::BTreeSet, io, mem, sync::Arc};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use utoipa::ToSchema;
+
+/// Rows per list read.
+const PAGE_SIZE: u32 = 100;
+/// Events per read.
+const EVENT_BATCH: usize = 500;
+
+/// An account and all of its data.
+#[derive(ToSchema)]
+#[schema(as = AccountExport)]
+#[expect(dead_code, reason = "schema only: `ExportWriter` streams it")]
+pub(crate) struct ExportBody {
+    #[serde(flatten)]
+    account: profile::AccountBody,
+    auctions: Vec<RelatedAuctionBody>,
+    /// Newest first.
+    orders: Vec<SaleRecord>,
+    /// Grouped by auction, oldest first within each.
+    bids: Vec<BidBody>,
+    /// The user's chat messages, newest first.
+    said: Vec<OwnChatRecord>,
+}
+
+/// An auction that the user watches, bid on or sells. Its history is at `GET /api/v1/auctions/{id}/events`.
+#[derive(Serialize, ToSchema)]
+#[schema(as = AccountTie)]
+pub(crate) struct RelatedAuctionBody {
+    auction: String,
+    /// Unix milliseconds.
+    since_ms: u64,
+    watching: bool,
+    bids: bool,
+    sells: bool,
+}
+
+impl RelatedAuctionBody {
+    fn of(auction: &Id, lot: Lot) -> RelatedAuctionBody {
+        RelatedAuctionBody {
+            auction: auction.into(),
+            since_ms: lot.since_ms,
+            watching: lot.ties.any(Ties::WATCHES),
+            bids: lot.ties.any(Ties::BIDS),
+            sells: lot.ties.any(Ties::SELLS),
+        }
+    }
+}
+
+/// A bid placed by the user.
+#[derive(Serialize, ToSchema)]
+#[schema(as = AccountBid)]
+pub(crate) struct BidBody {
+    auction: String,
+    /// Sequence number of the bid's event.
+    seq: u64,
+    /// Unix milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    at_ms: Option<u64>,
+    /// In minor units. For a maximum bid, the resulting price.
+    amount: u64,
+    /// The maximum, revealed once the auction has closed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    max: Option<u64>,
+}
+
+/// Export all data of the caller's account.
+#[utoipa::path(get, path = "/api/v1/me/export",
+    responses((status = 200, body = ExportBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 503, body = Problem)))]
+pub(crate) async fn export(
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
+) -> Result<impl IntoResponse, Problem> {
+    let person = profile::own_account_command(&state, &user, Wish::Look).await?;
+    let (out, mut chunks) = mpsc::channel(1);
+    tokio::spawn(write(state, person, out));
+    // A failure before the first chunk can still be an ordinary error response.
+    let first = chunks.recv().await.transpose()?;
+    let rest = ReceiverStream::new(chunks).map(|chunk| chunk.map_err(|why| io::Error::other(why.code)));
+    let body = stream::iter(first.map(Ok)).chain(rest);
+    let attachment = "attachment; filename=\"rushroom-account.json\"";
+    let headers = [
+        (header::CONTENT_TYPE, "application/json"),
+        (header::CONTENT_DISPOSITION, attachment),
+    ];
+    Ok((headers, Body::from_stream(body)))
+}
+
+/// Streams the export until it is complete or the client disconnects.
+async fn write(state: Arc<AppState>, person: Arc<Person>, out: mpsc::Sender<Result<Bytes, Problem>>) {
+    let mut file = ExportWriter {
+        state,
+        person,
+        out: out.clone(),
+        text: String::new(),
+        separator: "",
+    };
+    let written = tokio::select! {
+        written = file.write() => written,
+        () = out.closed() => return,
+    };
+    if let Err(why) = written {
+        // The client may already be gone.
+        let _ = out.send(Err(why)).await;
+    }
+}
+
+/// Incremental writer of the JSON document.
+struct ExportWriter {
+    state: Arc<AppState>,
+    person: Arc<Person>,
+    out: mpsc::Sender<Result<Bytes, Problem>>,
+    /// Output that is not yet sent.
+    text: String,
+    /// Separator before the next array element.
+    separator: &'static str,
+}
+
+impl ExportWriter {
+    async fn write(&mut self) -> Result<(), Problem> {
+        let account = profile::AccountBody::from(&*self.person);
+        let account = serde_json::to_string(&account).unwrap_or_default();
+        self.text.push_str(account.strip_suffix('}').unwrap_or_default());
+        let who = self.person.id.clone();
+        let bid_on = self.auctions().await?;
+        self.records("orders", &format!("orders/{who}"), SaleRecord::belongs_to)
+            .await?;
+        self.begin("bids");
+        for auction in bid_on {
+            self.bids(&auction).await?;
+        }
+        self.text.push(']');
+        self.records::<OwnChatRecord>("said", &format!("said/{who}"), |_, _| true)
+            .await?;
+        self.text.push('}');
+        self.send().await;
+        Ok(())
+    }
+
+    fn begin(&mut self, list: &str) {
+        self.text.push_str(&format!(",\"{list}\":["));
+        self.separator = "";
+    }
+
+    fn row(&mut self, row: &impl Serialize) {
+        self.text.push_str(mem::replace(&mut self.separator, ","));
+        self.text.push_str(&serde_json::to_string(row).unwrap_or_default());
+    }
+
+    async fn send(&mut self) {
+        if !self.text.is_empty() {
+            let text = mem::take(&mut self.text);
+            // If the client is gone, the caller cancels this future.
+            let _ = self.out.send(Ok(text.into())).await;
+        }
+    }
+
+    /// Writes the auctions in the account's index and older ones from the archive. Returns those that the user bid on.
+    async fn auctions(&mut self) -> Result<BTreeSet<Id>, Problem> {
+        let (state, person) = (self.state.clone(), self.person.clone());
+        self.begin("auctions");
+        let mut bid_on = BTreeSet::new();
+        for (id, lot) in &person.lots {
+            self.row(&RelatedAuctionBody::of(id, *lot));
+            if lot.ties.any(Ties::BIDS) {
+                bid_on.insert(id.clone());
+            }
+        }
+        for (kind, ties) in [("seller", Ties::SELLS), ("bidder", Ties::BIDS)] {
+            let (list, mut lists, mut after) = ([format!("{kind}/{}", person.id)], ListReader::of(&state)?, None);
+            loop {
+                let chunk = lists.next_batch(&list, after.as_ref(), PAGE_SIZE as usize).await?;
+                if !lists.missing.is_empty() {
+                    return Err(archive_unavailable());
+                }
+                for row in chunk.rows {
+                    let Some(id) = Id::parse(&row.auction) else { continue };
+                    let since_ms = row.at_ms;
+                    if !person.lots.contains_key(&id) {
+                        self.row(&RelatedAuctionBody::of(&id, Lot { ties, since_ms }));
+                    }
+                    if ties == Ties::BIDS {
+                        bid_on.insert(id);
+                    }
+                }
+                self.send().await;
+                after = chunk.next;
+                if after.is_none() {
+                    break;
+                }
+            }
+        }
+        self.text.push(']');
+        Ok(bid_on)
+    }
+
+    /// Writes the records of an archive list that currently belong to the account.
+    async fn records<T: Serialize + DeserializeOwned>(
+        &mut self,
+        name: &str,
+        list: &str,
+        belongs_to: fn(&T, &Id) -> bool,
+    ) -> Result<(), Problem> {
+        let person = self.person.clone();
+        self.begin(name);
+        let mut next: Option<String> = None;
+        loop {
+            let (rows, more) =
+                history::handlers::page::<T>(&self.state, list, Some(PAGE_SIZE), next.as_deref(), true).await?;
+            rows.iter()
+                .filter(|row| belongs_to(row, &person.id))
+                .for_each(|row| self.row(row));
+            self.send().await;
+            next = more;
+            if next.is_none() {
+                break;
+            }
+        }
+        self.text.push(']');
+        Ok(())
+    }
+
+    /// Writes the user's bids in one auction.
+    async fn bids(&mut self, auction: &Id) -> Result<(), Problem> {
+        let state = self.state.clone();
+        let view = match state.routes.read(auction, Freshness::AtLeast(0)).await {
+            // The auction's record no longer exists.
+            Err(RouteError::NotFound | RouteError::Lost) => return Ok(()),
+            read => read?,
+        };
+        let (mut after_seq, mut epoch_ms) = (0, None);
+        while after_seq < view.seq {
+            // Share the permits with list requests, so that an export cannot starve them.
+            let permit = state.page_permits.acquire().await.ok();
+            let events = state.routes.events(auction, after_seq, EVENT_BATCH, view.seq).await?;
+            drop(permit);
+            for event in &events {
+                let amount = match &event.kind {
+                    EventKind::Bid { amount, .. } => *amount,
+                    EventKind::Raise { .. } => event.price,
+                    EventKind::Open(_) => {
+                        epoch_ms = event.at_ms.map(|at_ms| at_ms.saturating_sub(event.ct.0));
+                        continue;
+                    }
+                    EventKind::Held { dms } => {
+                        epoch_ms = epoch_ms.map(|epoch_ms| epoch_ms + dms);
+                        continue;
+                    }
+                    _ => continue,
+                };
+                if event.actor.as_ref() != Some(&self.person.id) {
+                    continue;
+                }
+                let max = view.maxima.iter().find(|maximum| maximum.seq == event.seq);
+                self.row(&BidBody {
+                    auction: auction.into(),
+                    seq: event.seq,
+                    at_ms: epoch_ms.map(|epoch_ms| epoch_ms + event.ct.0),
+                    amount,
+                    max: max.map(|maximum| maximum.amount),
+                });
+            }
+            self.send().await;
+            after_seq = events.last().map_or(u64::MAX, |event| event.seq);
+        }
+        Ok(())
+    }
+}

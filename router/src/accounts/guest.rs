@@ -1,0 +1,141 @@
+//! Guest tokens. A guest has no account, only a token that the cluster signed. For registered users see
+//! [`crate::auth::login`].
+
+use super::name_cache::is_guest;
+use crate::{
+    auth::User,
+    dto::UserBody,
+    edge::AppState,
+    http::{
+        Caller, Json, Peer,
+        problem::{EdgeCode, Problem},
+    },
+};
+use auction::{Id, Reason, Rights};
+use axum::extract::State;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// A request for a guest token.
+#[derive(Default, Deserialize, ToSchema)]
+#[serde(default)]
+pub(crate) struct Guest {
+    /// Display name. Generated if absent.
+    #[schema(max_length = 40, pattern = r"^[^\x00-\x1f\x7f-\x9f]*$")]
+    name: Option<String>,
+    /// `bidder` (default) or `seller`.
+    #[schema(pattern = "^(bidder|seller)$")]
+    role: Option<String>,
+}
+
+/// A guest token and its user.
+#[derive(Serialize, ToSchema)]
+#[schema(as = GuestSession)]
+pub(crate) struct TokenBody {
+    token: String,
+    user: UserBody,
+    expires_at_ms: u64,
+}
+
+/// Default display names.
+const NAMES: [&str; 16] = [
+    "amber", "birch", "cedar", "clover", "coral", "fern", "hazel", "heron", "indigo", "lark", "maple", "olive",
+    "otter", "robin", "willow", "wren",
+];
+
+/// Issue a guest token. A request with a valid guest token renews it for the same guest.
+#[utoipa::path(post, path = "/api/v1/auth/guest", request_body = Guest,
+    responses((status = 200, body = TokenBody), (status = 422, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn guest(
+    State(state): State<Arc<AppState>>,
+    Peer(peer): Peer,
+    Caller(caller): Caller,
+    Json(request): Json<Guest>,
+) -> Result<axum::Json<TokenBody>, Problem> {
+    state.limit_guest(peer)?;
+    // Auctions outlast tokens, and the leading bidder must keep the same id until the close.
+    if let Some(User { id, name, rights, .. }) = caller.filter(|caller| is_guest(&caller.id)) {
+        return token(&state, &id, &name, rights);
+    }
+    let invalid = |detail: &str| Problem::reason(Reason::Invalid).with_detail(detail);
+    let mut rights = Rights::BIDDER;
+    match request.role.as_deref() {
+        None | Some("bidder") => {}
+        Some("seller") if state.options.guest_sellers => rights = rights.and(Rights::SELLER),
+        Some("seller") => return Err(Problem::reason(Reason::Auth).with_detail("guests may not sell here")),
+        Some(_) => return Err(invalid("role must be bidder or seller")),
+    }
+    let name = match request.name.as_deref().filter(|name| !name.trim().is_empty()) {
+        Some(name) => display_name(name)?,
+        None => random_name(),
+    };
+    let id = guest_id(&name).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
+    token(&state, &id, &name, rights)
+}
+
+fn token(state: &AppState, id: &Id, name: &str, rights: Rights) -> Result<axum::Json<TokenBody>, Problem> {
+    let minted = state.tokens.mint(id, name, rights);
+    let (token, user) = minted.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
+    Ok(axum::Json(TokenBody {
+        token,
+        expires_at_ms: user.expires_at_ms,
+        user: UserBody::from(&user),
+    }))
+}
+
+/// Trims and validates a display name.
+pub(crate) fn display_name(name: &str) -> Result<String, Problem> {
+    let invalid = |detail: &str| Err(Problem::reason(Reason::Invalid).with_detail(detail));
+    match name.trim() {
+        "" => invalid("name: at least one character"),
+        name if name.chars().count() > crate::chat::NAME_MAX => invalid("name: at most 40 characters"),
+        name if name.chars().any(char::is_control) => invalid("name: no control characters"),
+        name => Ok(name.to_owned()),
+    }
+}
+
+pub(crate) fn random_name() -> String {
+    NAMES[rand::random_range(0..NAMES.len())].to_owned()
+}
+
+/// Generates `guest-NAME-XXXXXXXX` from the name's ASCII letters and digits and 40 random bits, which prevent
+/// impersonation by requesting the same name repeatedly.
+fn guest_id(name: &str) -> Option<Id> {
+    let mut plain: String = name.chars().filter(char::is_ascii_alphanumeric).take(20).collect();
+    plain.make_ascii_lowercase();
+    if plain.is_empty() {
+        plain.push_str("anon");
+    }
+    Id::parse(&format!("guest-{plain}-{}", base32(rand::random::<u64>(), 8)))
+}
+
+/// Encodes the low bits of `n` as `digits` characters of Crockford's base 32.
+pub(crate) fn base32(n: u64, digits: u32) -> String {
+    const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
+    (0..digits)
+        .map(|i| char::from(ALPHABET[(n >> (5 * i)) as usize & 31]))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, clippy::expect_used)]
+    use super::*;
+
+    #[test]
+    fn a_guests_id_is_always_an_id_and_tells_the_name() {
+        let long = "x".repeat(40);
+        let table = [
+            ("Ann", "guest-ann-"),
+            ("민지", "guest-anon-"),
+            ("a b-c_d!", "guest-abcd-"),
+            (&long, "guest-xxxxxxxxxxxxxxxxxxxx-"),
+        ];
+        for (name, prefix) in table {
+            let id = guest_id(name).unwrap();
+            let tail = id.as_str().strip_prefix(prefix).unwrap();
+            assert_eq!(tail.len(), 8, "{id}");
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! A TTL cache of registered users' display names, filled from the accounts' shards.
+
+use crate::{edge::AppState, http::problem::Problem, util::bounded::{CacheCapacity, make_room}};
+use auction::{Id, people::Wish};
+use futures_util::{StreamExt, stream};
+use parking_lot::Mutex;
+use std::{
+    collections::{BTreeMap, HashMap},
+    future,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+const TTL: Duration = Duration::from_secs(300);
+const MAX_CONCURRENT_LOOKUPS: usize = 8;
+
+struct CachedName {
+    /// `None` if the account does not exist.
+    name: Option<String>,
+    at: Instant,
+}
+
+#[derive(Default)]
+pub(crate) struct NameCache(Mutex<HashMap<Id, CachedName>>);
+
+impl NameCache {
+    fn get(&self, id: &Id) -> Option<Option<String>> {
+        let names = self.0.lock();
+        let cached = names.get(id).filter(|cached| cached.at.elapsed() < TTL)?;
+        Some(cached.name.clone())
+    }
+
+    fn insert(&self, id: &Id, name: Option<String>, capacity: usize) {
+        let mut names = self.0.lock();
+        make_room(&mut names, capacity, |cached| cached.at.elapsed() < TTL);
+        let at = Instant::now();
+        names.insert(id.clone(), CachedName { name, at });
+    }
+}
+
+/// Whether an id belongs to a registered account.
+pub(crate) fn is_registered(id: &Id) -> bool {
+    id.as_str().starts_with("m-")
+}
+
+pub(crate) fn is_guest(id: &Id) -> bool {
+    id.as_str().starts_with("guest-")
+}
+
+impl AppState {
+    /// A registered user's display name, or `None` if there is no such account.
+    pub(crate) async fn name_of(&self, id: &Id) -> Result<Option<String>, Problem> {
+        if let Some(cached) = self.names.get(id) {
+            return Ok(cached);
+        }
+        let name = match self.account_command(id, Wish::Look).await {
+            Ok(person) => Some(person.name.clone()),
+            Err(Problem { code: "no_account", .. }) => None,
+            Err(problem) => return Err(problem),
+        };
+        self.renamed(id, name.clone());
+        Ok(name)
+    }
+
+    /// Display names by id. Omits guests and failed lookups.
+    pub(crate) async fn names_of(self: &Arc<AppState>, ids: impl IntoIterator<Item = Id>) -> BTreeMap<String, String> {
+        let lookups = ids.into_iter().filter(is_registered).map(|id| {
+            let state = self.clone();
+            async move { Some((String::from(&id), state.name_of(&id).await.ok()??)) }
+        });
+        let found = stream::iter(lookups)
+            .buffer_unordered(MAX_CONCURRENT_LOOKUPS)
+            .filter_map(future::ready);
+        found.collect().await
+    }
+
+    /// Caches a new name, or `None` for a deleted account. Other edges see the change when their entry expires.
+    pub(crate) fn renamed(&self, id: &Id, name: Option<String>) {
+        let capacity = CacheCapacity::of(self.options.cache_bytes).names;
+        self.names.insert(id, name, capacity);
+    }
+}

@@ -1,0 +1,276 @@
+//! Account endpoints: read, rename and delete one's own account, look up names, and administer other accounts.
+
+use super::{
+    guest::display_name,
+    handles,
+    identities::{self, IdentityBody},
+    name_cache::is_registered,
+};
+use crate::{
+    edge::AppState,
+    http::{
+        AuthUser, Json, Peer,
+        problem::{EdgeCode, Problem},
+    },
+};
+use auction::{
+    Id, Reason, Rights,
+    people::{Person, Wish},
+};
+use axum::{
+    extract::{Path, Query, State, rejection::QueryRejection},
+    http::StatusCode,
+};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, sync::Arc};
+use utoipa::ToSchema;
+
+/// Maximum ids per name lookup.
+const NAMES_MAX: usize = 50;
+
+/// An account, as its owner sees it.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Account)]
+pub(crate) struct AccountBody {
+    id: String,
+    name: String,
+    /// The unique handle. The profile page is at `/u/{handle}`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    handle: Option<String>,
+    /// The identity provider.
+    issuer: String,
+    /// The user's id at that provider.
+    subject: String,
+    /// Creation time, in Unix milliseconds.
+    since_ms: u64,
+    roles: Vec<&'static str>,
+    sessions: Vec<SessionRow>,
+    /// Additional linked identities.
+    identities: Vec<IdentityBody>,
+    /// The reason for the ban, if the account is banned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    blocked: Option<String>,
+}
+
+/// A login session.
+#[derive(Serialize, ToSchema)]
+#[schema(as = AccountSession)]
+pub(crate) struct SessionRow {
+    id: String,
+    device: String,
+    since_ms: u64,
+    used_ms: u64,
+    ends_ms: u64,
+}
+
+impl From<&Person> for AccountBody {
+    fn from(person: &Person) -> AccountBody {
+        let session = |(id, session): (&Id, &auction::people::Session)| SessionRow {
+            id: id.into(),
+            device: session.device.clone(),
+            since_ms: session.since_ms,
+            used_ms: session.turned_ms,
+            ends_ms: session.ends_ms,
+        };
+        AccountBody {
+            id: (&person.id).into(),
+            name: person.name.clone(),
+            handle: person.handle.as_ref().map(handles::from_record_id),
+            issuer: person.issuer.clone(),
+            subject: person.subject.clone(),
+            since_ms: person.since_ms,
+            roles: crate::auth::roles(person.rights),
+            sessions: person.sessions.iter().map(session).collect(),
+            identities: IdentityBody::all(person),
+            blocked: person.blocked.clone(),
+        }
+    }
+}
+
+pub(crate) async fn own_account_command(
+    state: &Arc<AppState>,
+    user: &crate::auth::User,
+    command: Wish,
+) -> Result<Arc<Person>, Problem> {
+    state.limit_command(user)?;
+    if !user.rights.has(Rights::MEMBER) {
+        return Err(Problem::reason(Reason::Auth).with_detail("guests have no account"));
+    }
+    state.account_command(&user.id, command).await
+}
+
+/// Get the caller's account.
+#[utoipa::path(get, path = "/api/v1/me",
+    responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem)))]
+pub(crate) async fn get(
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<AccountBody>, Problem> {
+    let person = own_account_command(&state, &user, Wish::Look).await?;
+    Ok(axum::Json(AccountBody::from(&*person)))
+}
+
+/// The editable fields of an account.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = AccountChange)]
+pub(crate) struct RenameRequest {
+    #[schema(
+        min_length = 1,
+        max_length = 40,
+        pattern = r"^[^\x00-\x1f\x7f-\x9f]*[^\s\x00-\x1f\x7f-\x9f][^\x00-\x1f\x7f-\x9f]*$"
+    )]
+    name: String,
+}
+
+/// Change the caller's display name. Existing tokens keep the old name until they expire.
+#[utoipa::path(put, path = "/api/v1/me", request_body = RenameRequest,
+    responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 422, body = Problem)))]
+pub(crate) async fn change(
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
+    Json(command): Json<RenameRequest>,
+) -> Result<axum::Json<AccountBody>, Problem> {
+    let name = display_name(&command.name)?;
+    let person = own_account_command(&state, &user, Wish::Rename { name }).await?;
+    state.renamed(&user.id, Some(person.name.clone()));
+    Ok(axum::Json(AccountBody::from(&*person)))
+}
+
+/// Delete the caller's account and end its sessions. Bids and chat messages remain under an anonymous id.
+#[utoipa::path(delete, path = "/api/v1/me",
+    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
+pub(crate) async fn erase(State(state): State<Arc<AppState>>, AuthUser(user): AuthUser) -> Result<StatusCode, Problem> {
+    let before = own_account_command(&state, &user, Wish::Look).await?;
+    let after = own_account_command(&state, &user, Wish::Erase).await?;
+    // A banned account keeps its identities, so that they stay banned.
+    let released: Vec<&Id> = before
+        .linked
+        .keys()
+        .filter(|id| !after.linked.contains_key(*id))
+        .chain(&before.handle)
+        .collect();
+    identities::release(&state, &user.id, released).await;
+    state.renamed(&user.id, None);
+    state.revoke_tokens(&user.id);
+    Ok(StatusCode::NO_CONTENT)
+}
+
+#[derive(Deserialize)]
+pub(crate) struct NamesQuery {
+    id: String,
+}
+
+/// Display names.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Names {
+    /// By id. Ids without an account are omitted.
+    names: BTreeMap<String, String>,
+}
+
+/// Look up display names. `id` takes up to 50 comma-separated account ids.
+#[utoipa::path(get, path = "/api/v1/people", params(("id" = String, Query)),
+    responses((status = 200, body = Names), (status = 422, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn names(
+    State(state): State<Arc<AppState>>,
+    Peer(peer): Peer,
+    query: Result<Query<NamesQuery>, QueryRejection>,
+) -> Result<axum::Json<Names>, Problem> {
+    state.limit_names(peer)?;
+    let invalid = || Problem::reason(Reason::Invalid).with_detail("id: must be 1 to 50 comma-separated ids");
+    let Query(query) = query.map_err(|_| invalid())?;
+    let ids: Option<Vec<Id>> = query.id.split(',').map(Id::parse).collect();
+    let ids = ids.filter(|ids| ids.len() <= NAMES_MAX).ok_or_else(invalid)?;
+    let names = state.names_of(ids).await;
+    Ok(axum::Json(Names { names }))
+}
+
+/// Get any account. For operators and auditors.
+#[utoipa::path(get, path = "/api/v1/admin/people/{id}", operation_id = "person", params(("id" = String, Path)),
+    responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem)))]
+pub(crate) async fn get_any(
+    State(state): State<Arc<AppState>>,
+    Path(id): Path<String>,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<AccountBody>, Problem> {
+    state.limit_command(&user)?;
+    if !user.can_audit() {
+        return Err(Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role"));
+    }
+    let id = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
+    let person = state.account_command(&id, Wish::Look).await?;
+    Ok(axum::Json(AccountBody::from(&*person)))
+}
+
+/// An operator's change to an account.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = AccountJudgement)]
+pub(crate) struct AdministerRequest {
+    /// The complete set of roles: `bidder` and `seller` (the defaults), `moderator`, `auditor`, `operator`. An account
+    /// without roles can only watch.
+    roles: Option<Vec<String>>,
+    /// Bans the account with this reason. An empty string lifts the ban.
+    blocked: Option<String>,
+}
+
+/// Set an account's roles or ban it. For operators. Recorded in the audit log.
+#[utoipa::path(put, path = "/api/v1/admin/people/{id}", params(("id" = String, Path)), request_body = AdministerRequest,
+    responses((status = 200, body = AccountBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn administer(
+    State(state): State<Arc<AppState>>,
+    Path(id): Path<String>,
+    AuthUser(user): AuthUser,
+    Json(request): Json<AdministerRequest>,
+) -> Result<axum::Json<AccountBody>, Problem> {
+    state.limit_command(&user)?;
+    if !user.rights.has(Rights::OPERATOR) {
+        return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
+    }
+    let person = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
+    // A token outlives a revoked role. Check the stored account, so that a demoted operator cannot restore the role.
+    if is_registered(&user.id) {
+        let own = state.account_command(&user.id, Wish::Look).await?;
+        if own.blocked.is_some() || !state.rights_of(&own).has(Rights::OPERATOR) {
+            return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
+        }
+    }
+    let mut commands = Vec::new();
+    if let Some(roles) = &request.roles {
+        let known = "roles: bidder, seller, moderator, auditor, operator";
+        let unknown = || Problem::reason(Reason::Invalid).with_detail(known);
+        let rights = crate::auth::rights(roles).ok_or_else(unknown)?;
+        let what = format!("roles of {person}: {}", crate::auth::roles(rights).join(" "));
+        commands.push((Wish::Grant { rights }, what, None));
+    }
+    let blocked = request.blocked.as_ref().map(|reason| !reason.is_empty());
+    if let Some(reason) = request.blocked {
+        let reason = Some(reason).filter(|reason| !reason.is_empty());
+        let what = match reason {
+            Some(_) => format!("shut out {person}"),
+            None => format!("let {person} in again"),
+        };
+        commands.push((Wish::Block { reason: reason.clone() }, what, reason));
+    }
+    let mut account = None;
+    for (command, what, why) in commands {
+        tracing::info!(who = %user.id, %person, ?command, "an operator changes an account");
+        account = Some(state.account_command(&person, command).await?);
+        state.audit(&user, &what, why.as_deref());
+    }
+    let account = match account {
+        Some(account) => account,
+        None => state.account_command(&person, Wish::Look).await?,
+    };
+    if blocked == Some(true) {
+        state.revoke_tokens(&person);
+    }
+    if let Some(blocked) = blocked {
+        crate::auctions::bidders::set_banned_everywhere(&state, &user, &person, blocked).await?;
+    }
+    Ok(axum::Json(AccountBody::from(&*account)))
+}

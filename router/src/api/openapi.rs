@@ -1,0 +1,417 @@
+//! Generates the OpenAPI document from the handlers' annotations.
+//!
+//! utoipa tags each operation with the module name written in `paths(...)`. Generated clients depend on the tags, so
+//! the imports below alias modules to their published tags.
+
+use super::{asyncapi::ClientFrame, problem_catalog as problems};
+use crate::{
+    accounts::{export, guest as people, handles, identities, my_auctions as mine, profile as me},
+    admin::{backup as copies, cluster, handlers as admin},
+    auctions::{bidders, commands as auctions, queries as read},
+    auth::login::handlers as signin,
+    chat::moderation as house,
+    dto::ServerFrame,
+    history::handlers as notes,
+    item_media::{handlers as goods, jobs as work, tus as uploads},
+    orders::{handlers as orders, receipt},
+    push::handlers as push,
+    recordings::handlers as recordings,
+    search::handlers as search,
+    video::{stream_key, whip_whep as media},
+};
+use axum::http::StatusCode;
+use serde_json::{Value, json};
+use utoipa::{
+    Modify, OpenApi,
+    openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme},
+};
+
+#[derive(OpenApi)]
+#[openapi(
+    info(title = "Rushroom", description = "Live auctions whose countdown the bids themselves shorten. See docs/api/websocket.md for the WebSocket."),
+    paths(
+        people::guest,
+        signin::providers, signin::jwks, signin::begin, signin::callback, signin::refresh, signin::sign_out,
+        me::get, me::change, export::export, me::erase, me::names, me::get_any, me::administer, mine::list, mine::watch, search::search, search::history,
+        goods::list, goods::arrange, goods::delete, goods::cover, goods::file, goods::signed_file,
+        uploads::create, uploads::offset, uploads::append, uploads::terminate, uploads::method_override, uploads::presign,
+        push::key, push::subscribe, handles::take, handles::find,
+        identities::create_ticket, identities::add, identities::remove,
+        orders::order, orders::advance, notes::chat, notes::moderation_log, notes::sales, notes::audit,
+        read::list, read::get, read::events, read::export, read::chat, house::moderate, house::settings,
+        auctions::create, auctions::edit, auctions::delete, auctions::schedule, auctions::start, auctions::resume, auctions::pause,
+        auctions::extend, auctions::cancel, auctions::bid,
+        bidders::list, bidders::request_approval, bidders::set_status,
+        media::publish, media::watch, media::patch, media::select_layer, media::end,
+        stream_key::create,
+        recordings::list, recordings::playlist, recordings::sale, recordings::file, receipt::receipt,
+        cluster::status, cluster::stop,
+        admin::overview, admin::events, admin::explain, admin::change, admin::transfer, admin::versions,
+        copies::download, copies::restore, copies::recover,
+        work::list, work::retry, problems::list,
+    ),
+    components(schemas(ServerFrame, ClientFrame)),
+    modifiers(&Bearer)
+)]
+struct Api;
+
+struct Bearer;
+
+impl Modify for Bearer {
+    fn modify(&self, api: &mut utoipa::openapi::OpenApi) {
+        let scheme = HttpBuilder::new()
+            .scheme(HttpAuthScheme::Bearer)
+            .bearer_format("JWT")
+            .build();
+        let components = api.components.get_or_insert_default();
+        components.add_security_scheme("bearer", SecurityScheme::Http(scheme));
+    }
+}
+
+const ID_PATTERN: &str = "^[A-Za-z0-9_-]{1,64}$";
+
+/// String fields with a fixed set of values, in any schema. The integration tests validate real responses against them.
+const ENUM_FIELDS: [(&str, &[&str]); 7] = [
+    ("phase", &["draft", "scheduled", "live", "paused", "closed"]),
+    ("outcome", &["sold", "unsold", "cancelled"]),
+    (
+        "ty",
+        &[
+            "open", "bid", "raise", "pause", "resume", "extend", "held", "close", "stream",
+        ],
+    ),
+    ("stage", &["open", "held", "settled", "free"]),
+    ("state", &["live", "whole", "broken_off"]),
+    ("work", &["working", "waiting", "ready", "refused", "given_up"]),
+    ("standing", &["asked", "admitted", "barred"]),
+];
+
+/// Adds `enum` constraints to a schema's fields.
+fn add_enums(schema: &mut Value) {
+    for variant in schema
+        .get_mut("oneOf")
+        .and_then(Value::as_array_mut)
+        .into_iter()
+        .flatten()
+    {
+        add_enums(variant);
+    }
+    let fields = schema.get_mut("properties").and_then(Value::as_object_mut);
+    for (name, field) in fields.into_iter().flatten() {
+        let known = ENUM_FIELDS.iter().find(|(known, _)| known == name);
+        let (Some((_, values)), false) = (known, field.get("enum").is_some()) else {
+            continue;
+        };
+        let mut values: Vec<Value> = values.iter().map(|value| json!(value)).collect();
+        if field["type"].is_array() {
+            values.push(Value::Null);
+        }
+        field["enum"] = json!(values);
+    }
+}
+
+/// Adds what all operations share and utoipa cannot derive: error responses, idempotency keys, id patterns, and
+/// optional bodies where no field is required.
+fn postprocess(api: &mut Value) {
+    let needed = |schema: &Value| schema.get("required").is_some() || schema.get("oneOf").is_some();
+    let needs: Vec<String> = api["components"]["schemas"]
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(_, schema)| needed(schema))
+        .map(|(name, _)| format!("#/components/schemas/{name}"))
+        .collect();
+    // utoipa describes tuples as unconstrained arrays.
+    let pair = json!({"type": "array", "minItems": 2, "maxItems": 2, "items": {"type": "integer", "minimum": 0}});
+    for schema in ["Auction", "NewAuction"] {
+        api["components"]["schemas"][schema]["properties"]["increments"]["items"] = pair.clone();
+    }
+    for request in ["BidInput", "ChatOrder", "JoiningNode", "MapChange"] {
+        mark_unsigned(&mut api["components"]["schemas"][request]);
+    }
+    let roles = crate::auth::ROLES.map(|(value, _)| value);
+    api["components"]["schemas"]["AccountJudgement"]["properties"]["roles"]["items"]["enum"] = json!(roles);
+    // Variants reject unknown fields too, but utoipa derives that only for plain objects.
+    let schemas = api["components"]["schemas"].as_object_mut();
+    for (name, schema) in schemas.into_iter().flatten() {
+        add_enums(schema);
+        if name == "ServerFrame" {
+            continue; // A newer server may add fields.
+        }
+        let variants = schema.get_mut("oneOf").and_then(Value::as_array_mut);
+        for variant in variants.into_iter().flatten() {
+            if variant.get("type").is_some_and(|kind| kind == "object") {
+                variant["additionalProperties"] = json!(false);
+            }
+        }
+    }
+    let paths = api["paths"]
+        .as_object_mut()
+        .into_iter()
+        .flat_map(|paths| paths.iter_mut());
+    for (path, item) in paths {
+        for (method, operation) in item.as_object_mut().into_iter().flat_map(|item| item.iter_mut()) {
+            add_error_responses(path, operation);
+            mark_binary(operation);
+            operation["operationId"] = json!(operation_id(method, path));
+            let body = &operation["requestBody"]["content"]["application/json"]["schema"]["$ref"];
+            if body
+                .as_str()
+                .is_some_and(|body| !needs.iter().any(|needed| needed == body))
+            {
+                operation["requestBody"]["required"] = json!(false);
+            }
+            parameters(path, method, operation);
+        }
+    }
+}
+
+/// Derives an operation id: `GET /api/v1/auctions/{id}/events` becomes `getAuctionEvents`.
+fn operation_id(method: &str, path: &str) -> String {
+    let parts: Vec<&str> = path
+        .trim_start_matches("/api/v1")
+        .split('/')
+        .filter(|part| !part.is_empty())
+        .collect();
+    let named = parts.iter().enumerate().filter(|(_, part)| !part.starts_with('{'));
+    let values = named.flat_map(|(at, part)| {
+        let is_item = parts.get(at + 1).is_some_and(|next| next.starts_with('{'));
+        let part = if is_item {
+            part.strip_suffix('s').unwrap_or(part)
+        } else {
+            part
+        };
+        part.split(|c: char| !c.is_alphanumeric())
+            .filter(|value| !value.is_empty())
+    });
+    values.fold(method.to_owned(), |name, value| {
+        let (first, rest) = value.split_at(1);
+        name + &first.to_uppercase() + rest
+    })
+}
+
+/// Gives all integers in a schema their unsigned maximum. utoipa describes them as signed.
+fn mark_unsigned(schema: &mut Value) {
+    match schema {
+        Value::Array(variants) => variants.iter_mut().for_each(mark_unsigned),
+        Value::Object(fields) => {
+            let max = match fields.get("format").and_then(Value::as_str) {
+                Some("int64") => u64::MAX,
+                Some("int32") => u64::from(u32::MAX),
+                _ => return fields.values_mut().for_each(mark_unsigned),
+            };
+            fields.remove("format");
+            fields.entry("maximum").or_insert(json!(max));
+        }
+        _ => {}
+    }
+}
+
+/// Marks binary bodies, which utoipa describes as arrays of numbers.
+fn mark_binary(operation: &mut Value) {
+    for body in ["/requestBody/content", "/responses/200/content"] {
+        let kinds = operation.pointer_mut(body).and_then(Value::as_object_mut);
+        for (_, content) in kinds
+            .into_iter()
+            .flatten()
+            .filter(|(kind, _)| kind.ends_with("octet-stream"))
+        {
+            content["schema"] = json!({"type": "string", "format": "binary"});
+        }
+    }
+}
+
+fn add_error_responses(path: &str, operation: &mut Value) {
+    let problem = json!({"$ref": "#/components/schemas/Problem"});
+    let content = json!({"application/problem+json": {"schema": problem}});
+    let Some(responses) = operation["responses"].as_object_mut() else {
+        return;
+    };
+    for (status, response) in responses.iter_mut() {
+        let known = status.parse().ok().and_then(|status| StatusCode::from_u16(status).ok());
+        if let (None, Some(known)) = (response.get("description"), known) {
+            response["description"] = json!(known.canonical_reason());
+        }
+        if response["content"]["application/json"]["schema"] == problem {
+            response["content"] = content.clone();
+        }
+    }
+    // The auth endpoints take a refresh token and need no bearer token.
+    let signed = responses.contains_key("401") && !path.starts_with("/api/v1/auth/");
+    let other = json!({"description": "Any other error, identified by `code`.", "content": content});
+    responses.insert("default".into(), other);
+    if signed {
+        operation["security"] = json!([{"bearer": []}]);
+    }
+}
+
+fn parameters(path: &str, method: &str, operation: &mut Value) {
+    let mut all = operation["parameters"].as_array().cloned().unwrap_or_default();
+    for parameter in &mut all {
+        let named = ["id", "who"].iter().any(|name| parameter["name"] == *name);
+        if parameter["name"] == "Idempotency-Key" || named && parameter["schema"]["type"] == "string" {
+            parameter["schema"]["pattern"] = json!(ID_PATTERN);
+        }
+        // A URL parameter can be absent but never `null`.
+        if let Some(types) = parameter["schema"]["type"].as_array() {
+            let types: Vec<Value> = types.iter().filter(|kind| **kind != "null").cloned().collect();
+            parameter["schema"]["type"] = types.first().cloned().unwrap_or_default();
+        }
+        mark_unsigned(&mut parameter["schema"]);
+    }
+    let keyless = ["/order", "/stream-key", "/goods", "/{good}"]
+        .iter()
+        .any(|end| path.ends_with(end));
+    let changes = method != "get" && path.starts_with("/api/v1/auctions") && !keyless;
+    if changes && all.iter().all(|parameter| parameter["name"] != "Idempotency-Key") {
+        let what = "Requests with the same key are applied at most once.";
+        all.push(
+            json!({"name": "Idempotency-Key", "in": "header", "required": false, "description": what,
+            "schema": {"type": "string", "pattern": ID_PATTERN}}),
+        );
+    }
+    if !all.is_empty() {
+        operation["parameters"] = json!(all);
+    }
+}
+
+/// The OpenAPI document. Its schemas include the WebSocket frames.
+pub(super) fn document() -> Value {
+    let mut api = serde_json::to_value(Api::openapi()).unwrap_or_default();
+    postprocess(&mut api);
+    api
+}
+
+/// The OpenAPI document as JSON (`rushroom openapi`).
+#[must_use]
+pub fn openapi() -> String {
+    serde_json::to_string_pretty(&document()).unwrap_or_default()
+}
+
+pub(super) async fn serve() -> impl axum::response::IntoResponse {
+    // Built once, because the endpoint is public and the document is constant.
+    static DOCUMENT: std::sync::LazyLock<String> = std::sync::LazyLock::new(openapi);
+    (
+        [(axum::http::header::CONTENT_TYPE, "application/json")],
+        DOCUMENT.as_str(),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::auctions::commands::bounds;
+
+    /// Makes API changes visible in diffs. `OPENAPI=write cargo test -p router openapi` regenerates the files.
+    #[test]
+    fn the_descriptions_are_committed() {
+        for (name, json) in [("openapi", openapi()), ("asyncapi", crate::asyncapi())] {
+            let path = format!("{}/../docs/{name}.json", env!("CARGO_MANIFEST_DIR"));
+            if std::env::var("OPENAPI").is_ok_and(|what| what == "write") {
+                std::fs::write(&path, json.clone() + "\n").unwrap();
+            }
+            let committed = std::fs::read_to_string(&path).unwrap();
+            assert!(committed.trim_end() == json, "docs/{name}.json is out of date");
+        }
+    }
+
+    /// serde ignores unknown fields for a unit variant (`Barred`), but not for an empty struct variant (`Barred {}`).
+    #[test]
+    fn unknown_fields_are_rejected() {
+        fn is_accepted<T: serde::de::DeserializeOwned>(text: &str) -> bool {
+            serde_json::from_str::<T>(text).is_ok()
+        }
+        type Check = fn(&str) -> bool;
+        let table: [(&str, Check); 4] = [
+            (r#""standing": "barred""#, is_accepted::<bidders::StatusRequest>),
+            (r#""step": "settle""#, is_accepted::<orders::OrderActionRequest>),
+            (r#""kind": "slow", "s": 5"#, is_accepted::<house::ModerationRequest>),
+            (r#""change": {"kind": "go"}"#, is_accepted::<admin::ChangeRequest>),
+        ];
+        for (json, is_accepted) in table {
+            assert!(is_accepted(&format!("{{{json}}}")), "{json}");
+            assert!(!is_accepted(&format!("{{{json}, \"more\": 1}}")), "{json}");
+        }
+        assert!(!is_accepted::<admin::ChangeRequest>(
+            r#"{"change": {"kind": "go", "more": 1}}"#
+        ));
+    }
+
+    #[test]
+    fn operation_ids_are_unique() {
+        let api = document();
+        let operations = api["paths"]
+            .as_object()
+            .unwrap()
+            .values()
+            .flat_map(|item| item.as_object().unwrap().values());
+        let mut names: Vec<&str> = operations
+            .map(|operation| operation["operationId"].as_str().unwrap())
+            .collect();
+        assert!(names.contains(&"getAuctionEvents"), "{names:?}");
+        let all = names.len();
+        names.sort_unstable();
+        names.dedup();
+        assert_eq!(names.len(), all, "{names:?}");
+    }
+
+    #[test]
+    fn path_parameters_appear_in_their_paths() {
+        let api: Value = serde_json::from_str(&openapi()).unwrap();
+        let of_all = |item: &Value| item.as_object().unwrap().values().cloned().collect::<Vec<_>>();
+        for (path, item) in api["paths"].as_object().unwrap() {
+            for parameter in of_all(item)
+                .iter()
+                .flat_map(|operation| operation["parameters"].as_array())
+                .flatten()
+            {
+                let named = path.contains(&format!("{{{}}}", parameter["name"].as_str().unwrap()));
+                assert_eq!(parameter["in"] == "path", named, "{path}: {parameter}");
+            }
+        }
+    }
+
+    /// A number, string or increment table that is exactly at `edge` for this kind of bound.
+    fn value_at_bound(bound: &str, edge: i64) -> Value {
+        match bound {
+            "minLength" | "maxLength" => "x".repeat(usize::try_from(edge).unwrap()).into(),
+            "minItems" | "maxItems" => (0..edge).map(|from| json!([from, 1])).collect(),
+            _ => edge.into(),
+        }
+    }
+
+    /// Bounds are enforced in `auction::terms` and repeated in the schema annotations.
+    #[test]
+    fn documented_bounds_match_validation() {
+        let api: Value = serde_json::from_str(&openapi()).unwrap();
+        let schemas = &api["components"]["schemas"];
+        let mut checked = 0;
+        for (schema, pointer) in [
+            ("NewAuction", ""),
+            ("RushBody", "/rush"),
+            ("SoftCloseBody", "/soft_close"),
+        ] {
+            for (field, rule) in schemas[schema]["properties"].as_object().unwrap() {
+                for (bound, beyond) in [
+                    ("minimum", -1),
+                    ("maximum", 1),
+                    ("minLength", -1),
+                    ("maxLength", 1),
+                    ("minItems", -1),
+                    ("maxItems", 1),
+                ] {
+                    let Some(edge) = rule[bound].as_i64().filter(|edge| edge + beyond >= 0) else {
+                        continue;
+                    };
+                    let at = format!("{pointer}/{field}");
+                    assert_eq!(bounds(&at, value_at_bound(bound, edge)), Ok(()), "{at}: {bound} {edge}");
+                    let more = value_at_bound(bound, edge + beyond);
+                    assert!(bounds(&at, more).is_err(), "{at} beyond {bound} {edge}");
+                    checked += 1;
+                }
+            }
+        }
+        assert!(checked >= 21, "{checked}");
+    }
+}

@@ -1,0 +1,192 @@
+//! Bidder approval: bidders request it, and the seller, moderators and operators approve or ban them.
+
+use super::{commands::submit_action, queries::active_auctions};
+use crate::{
+    auth::User,
+    dto::Amount,
+    edge::AppState,
+    http::{
+        AuctionPath, AuthUser, IdempotencyKey, Json,
+        problem::{EdgeCode, Problem},
+    },
+    ports::Freshness,
+};
+use auction::{Action, AuctionId, Id, Phase, Reason, Rights, Standing, money::MONEY_MAX};
+use axum::extract::{Path, State};
+use futures_util::{StreamExt, stream};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// Auctions updated concurrently when a user is banned site-wide.
+const MAX_CONCURRENT_UPDATES: usize = 32;
+
+/// A bidder's approval status.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Bidder)]
+pub(crate) struct BidderRow {
+    /// The bidder's id.
+    who: String,
+    /// `asked`, `admitted` or `barred`.
+    standing: &'static str,
+    /// The bidder's bid limit. Absent if unlimited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    up_to: Option<u64>,
+}
+
+/// The bidders visible to the caller.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Bidders)]
+pub(crate) struct BiddersBody {
+    items: Vec<BidderRow>,
+}
+
+fn row(who: &Id, standing: Standing) -> BidderRow {
+    let (standing, up_to) = match standing {
+        Standing::Asked => ("asked", None),
+        Standing::Admitted { up_to } => ("admitted", Some(up_to).filter(|up_to| *up_to < MONEY_MAX)),
+        Standing::Barred { .. } => ("barred", None),
+    };
+    BidderRow {
+        who: who.into(),
+        standing,
+        up_to,
+    }
+}
+
+async fn visible_bidders(
+    state: &Arc<AppState>,
+    auction: &AuctionId,
+    user: &User,
+) -> Result<axum::Json<BiddersBody>, Problem> {
+    let view = state.routes.read(auction, Freshness::Linear).await?;
+    let staff = user.rights.has(Rights::OPERATOR) || user.rights.has(Rights::MODERATOR);
+    let all = staff || user.id == view.definition.seller;
+    let visible = view.bidders.iter().filter(|(who, _)| all || *who == user.id);
+    let items = visible.map(|(who, standing)| row(who, *standing)).collect();
+    Ok(axum::Json(BiddersBody { items }))
+}
+
+/// List bidders with an approval status. The seller, moderators and operators see all of them, and others see only
+/// themselves.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/bidders", params(("id" = String, Path)),
+    responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 404, body = Problem)))]
+pub(crate) async fn list(
+    State(state): State<Arc<AppState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<BiddersBody>, Problem> {
+    visible_bidders(&state, &auction, &user).await
+}
+
+/// Request approval to bid.
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/bidders", params(("id" = String, Path)),
+    responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn request_approval(
+    State(state): State<Arc<AppState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
+) -> Result<axum::Json<BiddersBody>, Problem> {
+    // A redundant request would change nothing, but would be stored for the lifetime of the auction.
+    let before = visible_bidders(&state, &auction, &user).await?;
+    let own = before.items.iter().find(|row| row.who == user.id.as_str());
+    if own.is_some_and(|row| row.standing != "barred") {
+        return Ok(before);
+    }
+    submit_action(&state, &user, auction.clone(), key, Action::AskIn).await?;
+    visible_bidders(&state, &auction, &user).await
+}
+
+/// A bidder's new status.
+#[derive(Deserialize, ToSchema)]
+#[serde(tag = "standing", rename_all = "snake_case", deny_unknown_fields)]
+#[schema(as = BidderStanding)]
+pub(crate) enum StatusRequest {
+    /// The bidder may bid.
+    Admitted {
+        /// The bid limit. Absent if unlimited.
+        #[schema(value_type = Option<u64>, maximum = 1_000_000_000_000_000_u64)]
+        up_to: Option<Amount>,
+    },
+    /// The bidder may not bid, request approval or chat.
+    Barred {},
+    /// Clears the status.
+    None {},
+}
+
+/// Approve or ban a bidder. Earlier bids stay valid.
+#[utoipa::path(put, path = "/api/v1/auctions/{id}/bidders/{who}", request_body = StatusRequest,
+    params(("id" = String, Path), ("who" = String, Path)),
+    responses((status = 200, body = BiddersBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn set_status(
+    State(state): State<Arc<AppState>>,
+    Path((auction, who)): Path<(String, String)>,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
+    Json(request): Json<StatusRequest>,
+) -> Result<axum::Json<BiddersBody>, Problem> {
+    let auction = Id::parse(&auction).ok_or_else(|| Problem::reason(Reason::NotFound))?;
+    let who = Id::parse(&who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))?;
+    let standing = match request {
+        StatusRequest::Admitted { up_to } => Some(Standing::Admitted {
+            up_to: match up_to {
+                None => MONEY_MAX,
+                Some(Amount::Valid(up_to)) => up_to,
+                Some(Amount::TooBig) => return Err(Problem::reason(Reason::TooBig)),
+            },
+        }),
+        StatusRequest::Barred {} => Some(Standing::Barred { staff: false }),
+        StatusRequest::None {} => None,
+    };
+    submit_action(&state, &user, auction.clone(), key, Action::Stand { who, standing }).await?;
+    visible_bidders(&state, &auction, &user).await
+}
+
+/// Bans or unbans a user in every active auction, because the user's tokens may stay valid for a while.
+pub(crate) async fn set_banned_everywhere(
+    state: &Arc<AppState>,
+    user: &User,
+    who: &Id,
+    barred: bool,
+) -> Result<(), Problem> {
+    // Bypass the cache, which may lack an auction that just started.
+    *state.active_list.lock().await = None;
+    let active = active_auctions(state).await?;
+    let mut updates = Vec::new();
+    for view in active.views.iter() {
+        if view.phase == Phase::Draft || view.definition.seller == *who {
+            continue;
+        }
+        let command = auction::Command {
+            auction: view.id.clone(),
+            actor: user.actor(),
+            id: Id::parse(&format!("edge-{}", crate::accounts::guest::base32(rand::random(), 12))),
+            first_sent: None,
+            action: Action::Stand {
+                who: who.clone(),
+                standing: barred.then_some(Standing::Barred { staff: true }),
+            },
+        };
+        let state = state.clone();
+        updates.push(async move { state.submit(command).await });
+    }
+    let results: Vec<Result<auction::Verdict, Problem>> = stream::iter(updates)
+        .buffer_unordered(MAX_CONCURRENT_UPDATES)
+        .collect()
+        .await;
+    // A rejection is fine: the auction has closed, or runs under a rules version without bans.
+    let failed = results.iter().filter(|verdict| verdict.is_err()).count() + active.missing.len();
+    if failed == 0 {
+        return Ok(());
+    }
+    tracing::warn!(%who, failed, "failed to apply a ban in some auctions");
+    let problem =
+        Problem::edge(EdgeCode::Unavailable).with_detail("some auctions could not be updated: retry the request");
+    Err(Problem {
+        retry_after_s: Some(1),
+        ..problem
+    })
+}

@@ -1,0 +1,528 @@
+//! Endpoints that read auctions: the list, one auction, its events, its export and its recent chat.
+
+use crate::{
+    auth::User,
+    dto::{AuctionBody, ChatBody, EventBody},
+    edge::{ActiveList, AppState, ClosedPage, authorize_view},
+    http::{
+        AuctionPath, Caller, Peer,
+        problem::{EdgeCode, Problem},
+    },
+    ports::Freshness,
+};
+use auction::{AuctionId, AuctionView, Event, Id, Phase, Reason};
+use axum::{
+    body::{Body, Bytes},
+    extract::{Query, State, rejection::QueryRejection},
+    http::{HeaderMap, StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use futures_util::{future::join_all, stream};
+use placement::{NodeId, ShardId};
+use serde::{Deserialize, Serialize};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use utoipa::{IntoParams, ToSchema};
+
+/// Converts a malformed query string into a problem response.
+pub(crate) fn query<T>(query: Result<Query<T>, QueryRejection>) -> Result<T, Problem> {
+    query
+        .map(|Query(q)| q)
+        .map_err(|why| Problem::edge(EdgeCode::BadRequest).with_detail(why.body_text()))
+}
+
+fn page_size(state: &AppState, requested: Option<u32>, default: usize) -> usize {
+    requested
+        .map_or(default, |requested| requested as usize)
+        .clamp(1, state.options.page_max)
+}
+
+/// Filter and pagination.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct ListQuery {
+    /// Comma-separated: `live` (includes paused), `scheduled`, `closed`, `draft` (the caller's own). The default is all
+    /// but drafts.
+    #[param(pattern = "^$|^(live|scheduled|draft|closed)(,(live|scheduled|draft|closed))*$")]
+    state: Option<String>,
+    /// Only this seller's auctions.
+    seller: Option<String>,
+    limit: Option<u32>,
+    /// The previous page's `next`.
+    cursor: Option<String>,
+}
+
+/// A page of auctions.
+#[derive(Serialize, ToSchema)]
+#[schema(as = AuctionPage)]
+pub(crate) struct Page {
+    items: Vec<AuctionBody>,
+    /// Cursor of the next page, or `null` on the last page.
+    next: Option<String>,
+    /// Shards that did not respond. Their auctions are missing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing: Vec<u32>,
+}
+
+/// The sections of the list, in order.
+const GROUPS: [&str; 4] = ["live", "scheduled", "draft", "closed"];
+
+/// Index of the last section, which is unbounded and is read page by page.
+const CLOSED: usize = 3;
+/// Closed auctions scanned per page when filtering by seller. Such a page may be short.
+const SCAN: usize = 200;
+/// Pages of closed auctions that may be read concurrently.
+pub(crate) const MAX_CONCURRENT_PAGES: usize = 16;
+
+fn group(phase: Phase) -> usize {
+    match phase {
+        Phase::Live | Phase::Paused => 0,
+        Phase::Scheduled => 1,
+        Phase::Draft => 2,
+        Phase::Closed(_) => CLOSED,
+    }
+}
+
+/// List auctions: live first, then scheduled, then closed.
+#[utoipa::path(get, path = "/api/v1/auctions", params(ListQuery),
+    responses((status = 200, body = Page), (status = 400, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
+pub(crate) async fn list(
+    State(state): State<Arc<AppState>>,
+    Peer(peer): Peer,
+    Caller(caller): Caller,
+    params: Result<Query<ListQuery>, QueryRejection>,
+) -> Result<axum::Json<Page>, Problem> {
+    let params = query(params)?;
+    let bad = |what: &str| Problem::edge(EdgeCode::BadRequest).with_detail(what);
+    let mut groups = [true, true, false, true];
+    if let Some(states) = params.state.as_deref().filter(|s| !s.is_empty()) {
+        groups = [false; 4];
+        for name in states.split(',') {
+            let known = GROUPS.iter().position(|g| *g == name.trim());
+            groups[known.ok_or_else(|| bad("state: live, scheduled, draft, closed"))?] = true;
+        }
+    }
+    // Active auctions come from a shared cache and need no limit, which matters for many users behind one address.
+    if groups[CLOSED] {
+        state.limit_read(peer, caller.as_ref())?;
+    }
+    let after = match params.cursor.as_deref().filter(|c| !c.is_empty()) {
+        None => None,
+        Some(text) => Some(cursor(text).ok_or_else(|| bad("invalid cursor"))?),
+    };
+    let limit = page_size(&state, params.limit, 50);
+    let cached = active_auctions(&state).await?;
+    let seller = params.seller.as_deref();
+    let sold_by = |v: &AuctionView| seller.is_none_or(|s| s == v.definition.seller.as_str());
+    let is_visible = |v: &AuctionView| authorize_view(v, caller.as_ref().map(|u| (&u.id, u.rights))).is_ok();
+    let is_listed = |v: &&AuctionView| {
+        groups[group(v.phase)]
+            && is_visible(v)
+            && sold_by(v)
+            && after.as_ref().is_none_or(|(g, id)| (group(v.phase), &v.id) > (*g, id))
+    };
+    let active = cached.views.iter().filter(is_listed);
+    let mut page: Vec<AuctionView> = active.take(limit + 1).cloned().collect();
+    let mut more = page.len() > limit;
+    page.truncate(limit);
+    let mut last = page.last().map(|v| (group(v.phase), v.id.clone()));
+    let mut missing = cached.missing.to_vec();
+    if !more && groups[CLOSED] {
+        let from = after.filter(|(g, _)| *g == CLOSED).map(|(_, id)| id);
+        let remaining = limit - page.len();
+        let scan = params.seller.as_ref().map_or(remaining, |_| remaining.max(SCAN));
+        let closed = closed_page(&state, from, scan).await;
+        missing.extend(closed.missing.iter().filter(|shard| !cached.missing.contains(shard)));
+        more = closed.more;
+        for (id, view) in closed.found.iter() {
+            if page.len() == limit {
+                more = true;
+                break;
+            }
+            // The cursor advances past unreadable auctions too.
+            last = Some((CLOSED, id.clone()));
+            match view {
+                Some(view) => page.extend((sold_by(view) && is_visible(view)).then(|| view.clone())),
+                None => missing.push(state.routes.shard_of(id).0),
+            }
+        }
+        missing.sort_unstable();
+        missing.dedup();
+    }
+    let next = last.filter(|_| more);
+    let next = next.map(|(group, id)| URL_SAFE_NO_PAD.encode(format!("{group}:{id}")));
+    let items = page.iter().map(|v| body(&state, v)).collect();
+    Ok(axum::Json(Page { items, next, missing }))
+}
+
+/// Decodes a cursor into a section and an id.
+fn cursor(text: &str) -> Option<(usize, Id)> {
+    let text = String::from_utf8(URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
+    let (group, id) = text.split_once(':')?;
+    Some((group.parse().ok()?, Id::parse(id)?))
+}
+
+pub(crate) fn body(state: &AppState, view: &AuctionView) -> AuctionBody {
+    let shard = state.routes.shard_of(&view.id);
+    AuctionBody::of(view, shard.0, state.ports.shards.clock(shard).map(|c| c.now))
+}
+
+/// Returns a page of closed auctions from all shards, sorted by id and cached for `list_cache_ms`.
+async fn closed_page(state: &Arc<AppState>, after: Option<Id>, limit: usize) -> ClosedPage {
+    let ttl = Duration::from_millis(state.options.list_cache_ms);
+    let fetch = async {
+        // The semaphore is never closed.
+        let _permit = state.page_permits.acquire().await.ok();
+        fetch_closed_page(state, after.as_ref(), limit).await
+    };
+    state.closed_pages.get((after.clone(), limit), ttl, fetch).await
+}
+
+/// Fetches the ids first, with one extra to learn whether another page follows, and then reads only the auctions on the
+/// page.
+async fn fetch_closed_page(state: &Arc<AppState>, after: Option<&Id>, limit: usize) -> ClosedPage {
+    let request = |shard| async move {
+        let shards = &state.ports.shards;
+        let result = state
+            .routes
+            .nearest(ShardId(shard), |node| {
+                shards.closed_ids(node, ShardId(shard), after, limit + 1)
+            })
+            .await;
+        (shard, result)
+    };
+    let (mut ids, mut missing) = (Vec::new(), Vec::new());
+    for (shard, result) in join_all((1..=state.routes.map().shards).map(request)).await {
+        match result {
+            Ok(batch) => ids.extend(batch),
+            Err(_) => missing.push(shard),
+        }
+    }
+    ids.sort_unstable();
+    let more = ids.len() > limit;
+    ids.truncate(limit);
+    let read = |id: AuctionId| async move {
+        let (shards, shard) = (&state.ports.shards, state.routes.shard_of(&id));
+        let request = |node| shards.read(node, shard, &id, Freshness::AtLeast(0));
+        let view = state.routes.nearest(shard, request).await.ok();
+        (id, view)
+    };
+    let found = join_all(ids.into_iter().map(read)).await;
+    ClosedPage {
+        found: Arc::new(found),
+        more,
+        missing: Arc::new(missing),
+    }
+}
+
+/// Returns the auctions of all shards that are not closed, cached for `list_cache_ms`.
+pub(crate) async fn active_auctions(state: &Arc<AppState>) -> Result<ActiveList, Problem> {
+    let mut cache = state.active_list.lock().await;
+    let ttl = Duration::from_millis(state.options.list_cache_ms);
+    if let Some(active) = cache.as_ref().filter(|l| l.at.elapsed() < ttl) {
+        return Ok(active.clone());
+    }
+    let shards = state.routes.map().shards;
+    let request = |shard| async move {
+        let result = state
+            .routes
+            .nearest(ShardId(shard), |node| state.ports.shards.list(node, ShardId(shard)))
+            .await;
+        (shard, result)
+    };
+    let (mut views, mut missing) = (Vec::new(), Vec::new());
+    for (shard, result) in join_all((1..=shards).map(request)).await {
+        match result {
+            Ok(batch) => views.extend(batch),
+            Err(_) => missing.push(shard),
+        }
+    }
+    if missing.len() == shards as usize {
+        return Err(Problem {
+            retry_after_s: Some(1),
+            ..Problem::edge(EdgeCode::Unavailable)
+        });
+    }
+    views.sort_by(|a, b| (group(a.phase), &a.id).cmp(&(group(b.phase), &b.id)));
+    let active = ActiveList {
+        at: Instant::now(),
+        views: Arc::new(views),
+        missing: Arc::new(missing),
+    };
+    *cache = Some(active.clone());
+    Ok(active)
+}
+
+/// Finds a live or scheduled auction in the list.
+pub(crate) fn find_active<'l>(active: &'l ActiveList, id: &Id) -> Option<&'l AuctionView> {
+    [Phase::Live, Phase::Scheduled].into_iter().find_map(|phase| {
+        let order = |view: &AuctionView| (group(view.phase), &view.id).cmp(&(group(phase), id));
+        active.views.get(active.views.binary_search_by(order).ok()?)
+    })
+}
+
+/// Read consistency.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct GetQuery {
+    /// Allows any replica that has at least this version. Without it the read is linearizable.
+    at_least: Option<u64>,
+}
+
+/// Reads an auction and checks that the caller may see it.
+pub(crate) async fn read_visible(
+    state: &AppState,
+    auction: &AuctionId,
+    freshness: Freshness,
+    user: Option<&User>,
+) -> Result<AuctionView, Problem> {
+    let user = user.map(|user| (&user.id, user.rights));
+    state
+        .authorize_read(auction, freshness, |view| authorize_view(view, user))
+        .await
+}
+
+/// Get an auction.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}", params(("id" = String, Path), GetQuery),
+    responses((status = 200, body = AuctionBody, headers(("etag" = String, description = "For `If-Match` of an edit, and `If-None-Match`"))),
+        (status = 304), (status = 404, body = Problem)))]
+pub(crate) async fn get(
+    State(state): State<Arc<AppState>>,
+    AuctionPath(auction): AuctionPath,
+    Caller(user): Caller,
+    headers: HeaderMap,
+    params: Result<Query<GetQuery>, QueryRejection>,
+) -> Result<Response, Problem> {
+    let freshness = query(params)?.at_least.map_or(Freshness::Linear, Freshness::AtLeast);
+    let view = read_visible(&state, &auction, freshness, user.as_ref()).await?;
+    let tag = etag(&view);
+    if headers
+        .get(header::IF_NONE_MATCH)
+        .is_some_and(|known| known.as_bytes() == tag.as_bytes())
+    {
+        return Ok((StatusCode::NOT_MODIFIED, [(header::ETAG, tag)]).into_response());
+    }
+    Ok(([(header::ETAG, tag)], axum::Json(body(&state, &view))).into_response())
+}
+
+/// The ETag: the definition's version and the latest event's sequence number.
+pub(crate) fn etag(view: &AuctionView) -> String {
+    format!("\"{}.{}\"", view.version, view.seq)
+}
+
+/// Range and read consistency.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct EventsQuery {
+    after: Option<u64>,
+    limit: Option<u32>,
+    /// Allows any replica that has at least this version. Without it the read is linearizable.
+    at_least: Option<u64>,
+}
+
+/// A page of events.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct EventPage {
+    items: Vec<EventBody>,
+    /// The `after` value of the next page, or `null` on the last page.
+    next: Option<u64>,
+}
+
+/// List an auction's events, oldest first.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/events", params(("id" = String, Path), EventsQuery),
+    responses((status = 200, body = EventPage), (status = 404, body = Problem)))]
+pub(crate) async fn events(
+    State(state): State<Arc<AppState>>,
+    AuctionPath(auction): AuctionPath,
+    Caller(user): Caller,
+    params: Result<Query<EventsQuery>, QueryRejection>,
+) -> Result<axum::Json<EventPage>, Problem> {
+    let params = query(params)?;
+    let (after, limit) = (params.after.unwrap_or(0), page_size(&state, params.limit, 500));
+    let freshness = params.at_least.map_or(Freshness::Linear, Freshness::AtLeast);
+    let view = read_visible(&state, &auction, freshness, user.as_ref()).await?;
+    let events = state.routes.events(&auction, after, limit, view.seq).await?;
+    let next = (events.len() == limit).then(|| events.last().map(|e| e.seq)).flatten();
+    Ok(axum::Json(EventPage {
+        items: events.iter().map(|e| (&**e).into()).collect(),
+        next,
+    }))
+}
+
+/// The replica to export from.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct ExportQuery {
+    /// `local` exports this node's replica, even if it is stale.
+    #[param(pattern = "^local$")]
+    replica: Option<String>,
+}
+
+/// Events per read during an export.
+const EXPORT_PAGE: usize = 500;
+
+/// Export an auction for `rushroom verify`, as JSON Lines: the auction, followed by each event.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/export", params(("id" = String, Path), ExportQuery),
+    responses((status = 200, content_type = "application/jsonl"), (status = 404, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn export(
+    State(state): State<Arc<AppState>>,
+    AuctionPath(auction): AuctionPath,
+    Peer(peer): Peer,
+    Caller(user): Caller,
+    params: Result<Query<ExportQuery>, QueryRejection>,
+) -> Result<Response, Problem> {
+    state.limit_read(peer, user.as_ref())?;
+    let local = match query(params)?.replica.as_deref() {
+        None => false,
+        Some("local") => true,
+        Some(_) => return Err(Problem::edge(EdgeCode::BadRequest).with_detail("replica: must be local or absent")),
+    };
+    let shard = state.routes.shard_of(&auction);
+    let me = state.ports.map.me();
+    let view = if local {
+        let freshness = Freshness::AtLeast(0);
+        let read = state.ports.shards.read(me, shard, &auction, freshness).await;
+        read.map_err(|_| Problem::reason(Reason::NotFound).with_detail("this node has no replica of it"))?
+    } else {
+        state.routes.read(&auction, Freshness::Linear).await?
+    };
+    authorize_view(&view, user.as_ref().map(|user| (&user.id, user.rights)))?;
+    let mut head = line(&head(&state, &view));
+    let end = if local {
+        line(&replica(&state, me, shard).await)
+    } else {
+        Vec::new()
+    };
+    // Read the first page before responding, so that an early failure is an error response and not a broken stream.
+    let export = Export {
+        state,
+        auction,
+        shard,
+        me: local.then_some(me),
+        upto: view.seq,
+    };
+    let first = export.page(0).await?;
+    head.extend(lines(&first));
+    let last_seq = first.last().map_or(0, |e| e.seq);
+    let rest = stream::unfold((export, last_seq, Some(end)), |(export, last_seq, end)| async move {
+        if last_seq < export.upto {
+            return match export.page(last_seq).await {
+                Ok(events) if events.is_empty() => Some((
+                    Err(std::io::Error::other("the replica is missing events")),
+                    (export, u64::MAX, None),
+                )),
+                Ok(events) => {
+                    let last_seq = events.last().map_or(u64::MAX, |e| e.seq);
+                    Some((Ok(Bytes::from(lines(&events))), (export, last_seq, end)))
+                }
+                Err(_) => Some((
+                    Err(std::io::Error::other("the replica is unreachable")),
+                    (export, u64::MAX, None),
+                )),
+            };
+        }
+        end.map(|end| (Ok(Bytes::from(end)), (export, last_seq, None)))
+    });
+    let body_stream = futures_util::StreamExt::chain(stream::iter([Ok(Bytes::from(head))]), rest);
+    Ok((
+        [(header::CONTENT_TYPE, "application/jsonl")],
+        Body::from_stream(body_stream),
+    )
+        .into_response())
+}
+
+/// The export's first line: the auction without the fields that its events cannot prove (such as shard, time and
+/// stream), the revealed maximum bids, and the points where its history was truncated.
+fn head(state: &AppState, view: &AuctionView) -> serde_json::Value {
+    let mut auction = serde_json::json!(body(state, view));
+    if let Some(fields) = auction.as_object_mut() {
+        for field in ["shard", "now", "stream", "frozen", "cancel_reason", "again_of"] {
+            fields.remove(field);
+        }
+    }
+    let mut head = serde_json::json!({"format": "rushroom-export/3", "auction": auction});
+    if !view.maxima.is_empty() {
+        let maxima = view.maxima.iter();
+        head["maxima"] = maxima
+            .map(|maximum| {
+                let salt = hex::encode(maximum.salt);
+                serde_json::json!({"seq": maximum.seq, "amount": maximum.amount, "salt": salt})
+            })
+            .collect();
+    }
+    if !view.cuts.is_empty() {
+        let cuts = view.cuts.iter();
+        head["cuts"] = cuts
+            .map(|(epoch, seq)| serde_json::json!({"epoch": epoch, "after": seq}))
+            .collect();
+    }
+    head
+}
+
+struct Export {
+    state: Arc<AppState>,
+    auction: AuctionId,
+    shard: ShardId,
+    /// Set to read only from this node's replica.
+    me: Option<NodeId>,
+    upto: u64,
+}
+
+impl Export {
+    async fn page(&self, after: u64) -> Result<Vec<Arc<Event>>, Problem> {
+        let (shards, routes) = (&self.state.ports.shards, &self.state.routes);
+        let request = |node| shards.events(node, self.shard, &self.auction, after, EXPORT_PAGE);
+        let mut events = match self.me {
+            Some(me) => request(me).await.map_err(|_| Problem::reason(Reason::NotFound))?,
+            None => routes.at_leader(self.shard, request).await?,
+        };
+        events.retain(|e| e.seq <= self.upto);
+        Ok(events)
+    }
+}
+
+/// The trailer of a local export: the replica's node, term and applied index.
+async fn replica(state: &AppState, me: NodeId, shard: ShardId) -> serde_json::Value {
+    let status = state.ports.admin.status().await;
+    let of_shard = status["shards"]
+        .as_array()
+        .and_then(|all| all.iter().find(|s| s["id"] == shard.0));
+    let number = |key: &str| of_shard.map_or(serde_json::Value::Null, |s| s[key].clone());
+    serde_json::json!({"node": me.0, "shard": shard.0, "term": number("term"), "index": number("applied")})
+}
+
+fn line(value: &impl Serialize) -> Vec<u8> {
+    let mut line = serde_json::to_vec(value).unwrap_or_default();
+    line.push(b'\n');
+    line
+}
+
+fn lines(events: &[Arc<Event>]) -> Vec<u8> {
+    events.iter().flat_map(|e| line(&EventBody::from(&**e))).collect()
+}
+
+/// Recent chat messages.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ChatPage {
+    items: Vec<ChatBody>,
+}
+
+/// Get the latest 50 messages of an auction's chat.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/chat", params(("id" = String, Path)),
+    responses((status = 200, body = ChatPage), (status = 404, body = Problem)))]
+pub(crate) async fn chat(
+    State(state): State<Arc<AppState>>,
+    AuctionPath(auction): AuctionPath,
+    Caller(user): Caller,
+) -> Result<axum::Json<ChatPage>, Problem> {
+    read_visible(&state, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
+    let shard = state.routes.shard_of(&auction);
+    let request = |node| state.ports.chats.recent(node, &auction, 50);
+    let lines = state.routes.at_leader(shard, request).await?;
+    Ok(axum::Json(ChatPage {
+        items: lines.iter().map(ChatBody::from).collect(),
+    }))
+}

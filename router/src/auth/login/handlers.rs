@@ -1,0 +1,430 @@
+//! Endpoints for login, token refresh and logout.
+//!
+//! The browser makes two requests: one is redirected to the provider, and the other is the callback with the code. The
+//! callback returns a single-use refresh token in the URL fragment, which is never sent to a server, and the page
+//! exchanges it immediately. Cookies never authenticate a user. They only bind a flow to the browser that started it.
+
+use super::{
+    LoginError, ProviderEntry, VerifiedIdentity,
+    flow_state::{FLOW_TTL_MS, LoginFlow},
+    link,
+};
+use crate::{
+    accounts::guest::display_name,
+    auctions::queries::query,
+    auth::{refresh_token::RefreshToken, wall_ms},
+    dto::UserBody,
+    edge::AppState,
+    http::{
+        Json, Peer,
+        problem::{EdgeCode, Problem},
+    },
+};
+use auction::{
+    Id,
+    people::{Link, Person, Wish},
+};
+use axum::{
+    extract::{Path, Query, State, rejection::QueryRejection},
+    http::{HeaderMap, HeaderValue, StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+const COOKIE: &str = "rushroom-signin";
+/// Lets the page check that the URL fragment was issued to this browser. Otherwise a link could log a victim in to an
+/// attacker's account.
+const ARRIVED: &str = "rushroom-arrived";
+/// Number of trailing characters of the fragment that the cookie repeats.
+const ARRIVED_TAIL: usize = 16;
+const ARRIVED_S: u64 = 60;
+/// Maximum length of `login_hint`.
+const HINT_MAX: usize = 128;
+
+/// An identity provider.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Provider)]
+pub(crate) struct ProviderBody {
+    /// The `{provider}` in `/auth/{provider}`.
+    id: String,
+    /// Display name.
+    label: String,
+}
+
+/// List the identity providers.
+#[utoipa::path(get, path = "/api/v1/auth/providers", responses((status = 200, body = Vec<ProviderBody>)))]
+pub(crate) async fn providers(State(state): State<Arc<AppState>>) -> axum::Json<Vec<ProviderBody>> {
+    let to_body = |entry: &ProviderEntry| ProviderBody {
+        id: entry.id.clone(),
+        label: entry.label.clone(),
+    };
+    axum::Json(state.providers.iter().map(to_body).collect())
+}
+
+/// Get the public keys that verify the cluster's tokens (RFC 7517).
+#[utoipa::path(get, path = "/.well-known/jwks.json", responses((status = 200, body = serde_json::Value)))]
+pub(crate) async fn jwks(State(state): State<Arc<AppState>>) -> axum::Json<serde_json::Value> {
+    axum::Json(state.tokens.jwks())
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default)]
+pub(crate) struct LoginQuery {
+    back: Option<String>,
+    login_hint: Option<String>,
+    /// A link ticket, to add the identity to an existing account.
+    link: Option<String>,
+    /// Set after the redirect to the public URL, to prevent a redirect loop.
+    here: Option<u8>,
+}
+
+/// Start a login. Redirects (303) to the provider, which redirects back to `/auth/{provider}/callback`.
+#[utoipa::path(get, path = "/auth/{provider}", params(("provider" = String, Path), ("back" = Option<String>, Query),
+    ("login_hint" = Option<String>, Query), ("link" = Option<String>, Query)),
+    responses((status = 303), (status = 400, body = Problem), (status = 404, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn begin(
+    State(state): State<Arc<AppState>>,
+    Peer(peer): Peer,
+    Path(id): Path<String>,
+    params: Result<Query<LoginQuery>, QueryRejection>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    state.limit_guest(peer)?;
+    let params = query(params)?;
+    let entry = find_provider(&state, &id)?;
+    let base = state.public_url();
+    let back = params.back.unwrap_or_else(|| "/".into());
+    // The cookie must be set on the host that receives the callback.
+    let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
+    let public_host = base.split("://").nth(1).unwrap_or_default();
+    if params.here.is_none() && host != Some(public_host) {
+        let mut to = format!(
+            "{base}/auth/{id}?here=1&back={}",
+            crate::auth::login::percent_encode(&back)
+        );
+        if let Some(ticket) = &params.link {
+            to = format!("{to}&link={}", crate::auth::login::percent_encode(ticket));
+        }
+        return Ok(see_other(&to, None));
+    }
+    let redirect = format!("{base}/auth/{id}/callback");
+    let invalid = |what: &str| Problem::reason(auction::Reason::Invalid).with_detail(what);
+    let now = wall_ms();
+    let account = match &params.link {
+        Some(ticket) => Some(
+            link::verify_ticket(&state.signer, ticket, now)
+                .ok_or_else(|| invalid("link: invalid or expired ticket"))?,
+        ),
+        None => None,
+    };
+    let begun = LoginFlow::begin(
+        &state.signer,
+        &id,
+        &back,
+        &redirect,
+        account.as_ref(),
+        now,
+        rand::random(),
+    );
+    let (flow, cookie) = begun.ok_or_else(|| invalid("back: must be a path on this server"))?;
+    let hint = params.login_hint.filter(|hint| hint.len() <= HINT_MAX);
+    Ok(match entry.provider.authorization_url(&flow, hint.as_deref()).await {
+        Ok(to) => see_other(&to, Some(&flow_cookie(&base, &cookie, FLOW_TTL_MS / 1_000))),
+        Err(failure) => failed(&id, &back, &failure, &base),
+    })
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default)]
+pub(crate) struct CallbackQuery {
+    code: Option<String>,
+    state: Option<String>,
+    iss: Option<String>,
+    error: Option<String>,
+}
+
+/// Finish a login. Redirects (303) to the original page with `#signed-in=KEY` for `/api/v1/auth/refresh`,
+/// `#linked=PROOF` for `/api/v1/me/identities`, or `#sign-in-failed=CODE`.
+#[utoipa::path(get, path = "/auth/{provider}/callback", params(("provider" = String, Path), ("code" = Option<String>, Query),
+    ("state" = Option<String>, Query), ("iss" = Option<String>, Query), ("error" = Option<String>, Query)),
+    responses((status = 303), (status = 400, body = Problem), (status = 404, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn callback(
+    State(state): State<Arc<AppState>>,
+    Peer(peer): Peer,
+    Path(id): Path<String>,
+    params: Result<Query<CallbackQuery>, QueryRejection>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    state.limit_guest(peer)?;
+    let params = query(params)?;
+    let entry = find_provider(&state, &id)?;
+    let base = state.public_url();
+    let redirect = format!("{base}/auth/{id}/callback");
+    let cookie = read_flow_cookie(&headers);
+    let flow = cookie.and_then(|cookie| LoginFlow::read(&state.signer, cookie, &redirect, wall_ms()));
+    let Some(flow) = flow.filter(|flow| flow.provider == id) else {
+        return Ok(failed(
+            &id,
+            "/",
+            &LoginError::Unproven("the flow cookie is missing or expired"),
+            &base,
+        ));
+    };
+    Ok(match finish_login(&state, entry, &flow, &params, &headers).await {
+        Ok(fragment) => {
+            let mut response = see_other(&format!("{}#{fragment}", flow.back), Some(&flow_cookie(&base, "", 0)));
+            let tail = &fragment[fragment.len().saturating_sub(ARRIVED_TAIL)..];
+            let secure = secure(&base);
+            let arrived = format!("{ARRIVED}={tail}; Path=/; Max-Age={ARRIVED_S}; SameSite=Lax{secure}");
+            if let Ok(arrived) = HeaderValue::from_str(&arrived) {
+                response.headers_mut().append(header::SET_COOKIE, arrived);
+            }
+            response
+        }
+        Err(failure) => failed(&id, &flow.back, &failure, &base),
+    })
+}
+
+/// Validates the callback and returns the URL fragment for the page: a refresh token or a link proof.
+async fn finish_login(
+    state: &Arc<AppState>,
+    entry: &ProviderEntry,
+    flow: &LoginFlow,
+    params: &CallbackQuery,
+    headers: &HeaderMap,
+) -> Result<String, LoginError> {
+    if params.state.as_deref() != Some(&flow.state) {
+        return Err(LoginError::Unproven("state mismatch"));
+    }
+    if let Some(error) = &params.error {
+        let message: String = error.chars().filter(char::is_ascii_graphic).take(64).collect();
+        return Err(LoginError::Denied(message));
+    }
+    let code = params.code.as_deref().ok_or(LoginError::Unproven("no code"))?;
+    let verified = entry.provider.exchange_code(flow, code, params.iss.as_deref()).await?;
+    if let Some(account) = &flow.link {
+        let proof = link::proof(&state.signer, account, &verified, wall_ms());
+        return Ok(format!("linked={proof}"));
+    }
+    let key = sign_in(state, verified, device(headers)).await?;
+    tracing::info!(person = %key.person, provider = entry.id, "signed in");
+    Ok(format!("signed-in={}", key.encode(&state.signer)))
+}
+
+/// Creates a session in the identity's own account, or in the account that it is linked to.
+async fn sign_in(
+    state: &Arc<AppState>,
+    verified: VerifiedIdentity,
+    device: String,
+) -> Result<RefreshToken, LoginError> {
+    let identity = verified.id().ok_or(LoginError::Unproven("no subject"))?;
+    let session = Id::parse(&format!("s-{}", crate::accounts::guest::base32(rand::random(), 12)));
+    let session = session.ok_or(LoginError::Unproven("no session"))?;
+    let command = Wish::SignIn {
+        name: verified
+            .name
+            .as_deref()
+            .and_then(|name| display_name(name).ok())
+            .unwrap_or_else(crate::accounts::guest::random_name),
+        issuer: verified.issuer,
+        subject: verified.subject,
+        session: session.clone(),
+        device: device.clone(),
+        lasts_ms: state.options.session_ms,
+    };
+    let failed = |problem: Problem| match problem.code {
+        "blocked" => LoginError::Denied("blocked here".into()),
+        code => LoginError::Provider(format!("the account's shard: {code}")),
+    };
+    let turn = 0;
+    let found = state
+        .account_command(&identity, command.clone())
+        .await
+        .map_err(failed)?;
+    let Some(person) = found.leads.clone() else {
+        let person = identity;
+        return Ok(RefreshToken { person, session, turn });
+    };
+    let enter = Wish::Link(Link::Enter {
+        by: identity.clone(),
+        session: session.clone(),
+        device,
+        lasts_ms: state.options.session_ms,
+    });
+    match state.account_command(&person, enter).await {
+        Ok(_) => return Ok(RefreshToken { person, session, turn }),
+        Err(problem) if problem.code == "no_account" => {}
+        Err(problem) => return Err(failed(problem)),
+    }
+    // The link is dangling: the account was deleted or does not list this identity.
+    crate::accounts::identities::release(state, &person, [&identity]).await;
+    let found = state.account_command(&identity, command).await.map_err(failed)?;
+    let own = found.leads.is_none().then_some(identity);
+    let person = own.ok_or_else(|| LoginError::Provider("the identity is being relinked".into()))?;
+    Ok(RefreshToken { person, session, turn })
+}
+
+/// A refresh token.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct KeyBody {
+    /// The most recently issued refresh token.
+    key: String,
+    /// On logout, ends all of the user's sessions.
+    #[serde(default)]
+    everywhere: bool,
+}
+
+/// An access token, its user and the next refresh token.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Session)]
+pub(crate) struct SessionBody {
+    token: String,
+    expires_at_ms: u64,
+    user: UserBody,
+    /// The single-use refresh token. Keep it secret: regular use extends the session indefinitely.
+    key: String,
+}
+
+pub(crate) fn parse_refresh_token(state: &AppState, key: &str) -> Result<RefreshToken, Problem> {
+    RefreshToken::decode(&state.signer, key).ok_or_else(|| Problem::edge(EdgeCode::SessionEnded))
+}
+
+/// Exchange a refresh token for an access token and a new refresh token. Reusing an old one ends the session, except
+/// within 30 seconds, so that a lost response can be retried.
+#[utoipa::path(post, path = "/api/v1/auth/refresh", request_body = KeyBody,
+    responses((status = 200, body = SessionBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 429, body = Problem)))]
+pub(crate) async fn refresh(
+    State(state): State<Arc<AppState>>,
+    Json(body): Json<KeyBody>,
+) -> Result<axum::Json<SessionBody>, Problem> {
+    let refresh_token = parse_refresh_token(&state, &body.key)?;
+    state.limit_user(&refresh_token.person)?;
+    let command = Wish::Turn {
+        session: refresh_token.session.clone(),
+        turn: refresh_token.turn,
+        lasts_ms: state.options.session_ms,
+    };
+    let person = state.account_command(&refresh_token.person, command).await?;
+    let ended = || Problem::edge(EdgeCode::SessionEnded);
+    let turn = person.sessions.get(&refresh_token.session).ok_or_else(ended)?.turn;
+    let (token, user) = token(&state, &person)?;
+    let key = RefreshToken { turn, ..refresh_token }.encode(&state.signer);
+    Ok(axum::Json(SessionBody {
+        token,
+        expires_at_ms: user.expires_at_ms,
+        user: UserBody::from(&user),
+        key,
+    }))
+}
+
+fn token(state: &AppState, person: &Person) -> Result<(String, crate::auth::User), Problem> {
+    let (rights, lasts_ms) = (state.rights_of(person), state.options.access_ms);
+    let minted = state.tokens.mint_for(&person.id, &person.name, rights, lasts_ms);
+    minted.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))
+}
+
+/// Log out of one session or all of them. Logging out everywhere also revokes existing access tokens. Otherwise they
+/// expire within minutes.
+#[utoipa::path(post, path = "/api/v1/auth/sign-out", request_body = KeyBody,
+    responses((status = 204), (status = 401, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn sign_out(
+    State(state): State<Arc<AppState>>,
+    Json(body): Json<KeyBody>,
+) -> Result<StatusCode, Problem> {
+    let refresh_token = parse_refresh_token(&state, &body.key)?;
+    state.limit_user(&refresh_token.person)?;
+    let session = Some(refresh_token.session).filter(|_| !body.everywhere);
+    state
+        .account_command(&refresh_token.person, Wish::SignOut { session })
+        .await?;
+    if body.everywhere {
+        state.revoke_tokens(&refresh_token.person);
+    }
+    Ok(StatusCode::NO_CONTENT)
+}
+
+fn find_provider<'a>(state: &'a AppState, id: &str) -> Result<&'a ProviderEntry, Problem> {
+    let found = state.providers.iter().find(|entry| entry.id == id);
+    found.ok_or_else(|| Problem::edge(EdgeCode::NoSuchPath))
+}
+
+fn failed(provider: &str, back: &str, failure: &LoginError, base: &str) -> Response {
+    crate::metrics::login_failed(provider, failure.code());
+    tracing::warn!(provider, %failure, "login failed");
+    see_other(
+        &format!("{back}#sign-in-failed={}", failure.code()),
+        Some(&flow_cookie(base, "", 0)),
+    )
+}
+
+fn see_other(to: &str, cookie: Option<&str>) -> Response {
+    let mut response = StatusCode::SEE_OTHER.into_response();
+    let headers = response.headers_mut();
+    if let Ok(to) = HeaderValue::from_str(to) {
+        headers.insert(header::LOCATION, to);
+    }
+    if let Some(Ok(cookie)) = cookie.map(HeaderValue::from_str) {
+        headers.insert(header::SET_COOKIE, cookie);
+    }
+    response
+}
+
+/// `SameSite=Lax`, because the cookie must accompany the provider's cross-site redirect.
+fn flow_cookie(base: &str, value: &str, lasts_s: u64) -> String {
+    let secure = secure(base);
+    format!("{COOKIE}={value}; Path=/auth; Max-Age={lasts_s}; HttpOnly; SameSite=Lax{secure}")
+}
+
+fn secure(base: &str) -> &'static str {
+    if base.starts_with("https://") { "; Secure" } else { "" }
+}
+
+fn read_flow_cookie(headers: &HeaderMap) -> Option<&str> {
+    let all = headers
+        .get_all(header::COOKIE)
+        .iter()
+        .filter_map(|value| value.to_str().ok());
+    let mut pairs = all
+        .flat_map(|line| line.split(';'))
+        .filter_map(|pair| pair.trim().split_once('='));
+    pairs.find(|(name, _)| *name == COOKIE).map(|(_, value)| value)
+}
+
+/// A short browser and OS label for the session list.
+fn device(headers: &HeaderMap) -> String {
+    let agent = headers
+        .get(header::USER_AGENT)
+        .and_then(|agent| agent.to_str().ok())
+        .unwrap_or_default();
+    // Order matters, because user agents also name the browsers that they derive from.
+    let browsers = [
+        ("Edg", "Edge"),
+        ("OPR", "Opera"),
+        ("Firefox", "Firefox"),
+        ("Chrome", "Chrome"),
+        ("Safari", "Safari"),
+    ];
+    let systems = [
+        ("Android", "Android"),
+        ("iPhone", "iPhone"),
+        ("iPad", "iPad"),
+        ("Windows", "Windows"),
+        ("Mac", "macOS"),
+        ("Linux", "Linux"),
+    ];
+    let found = |table: &[(&str, &'static str)]| {
+        table
+            .iter()
+            .find(|(part, _)| agent.contains(part))
+            .map(|(_, name)| *name)
+    };
+    match (found(&browsers), found(&systems)) {
+        (Some(browser), Some(system)) => format!("{browser}, {system}"),
+        (Some(one), None) | (None, Some(one)) => one.into(),
+        (None, None) => String::new(),
+    }
+}

@@ -1,0 +1,33 @@
+//! Single-use, rotating refresh tokens (called `key` in the API).
+//!
+//! A token is a signed triple of account, session and rotation counter. The account's shard stores the current counter
+//! and increments it on each use. A refresh token is never accepted as an access token.
+
+use super::signer::Signer;
+use auction::Id;
+
+const PURPOSE: &str = "session";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct RefreshToken {
+    pub(crate) person: Id,
+    pub(crate) session: Id,
+    pub(crate) turn: u32,
+}
+
+impl RefreshToken {
+    pub(crate) fn encode(&self, signer: &Signer) -> String {
+        let RefreshToken { person, session, turn } = self;
+        signer.sign(PURPOSE, &format!("{person}.{session}.{turn}"))
+    }
+
+    pub(crate) fn decode(signer: &Signer, key: &str) -> Option<RefreshToken> {
+        let verified = signer.verify(PURPOSE, key)?;
+        let mut parts = verified.text.split('.');
+        Some(RefreshToken {
+            person: Id::parse(parts.next()?)?,
+            session: Id::parse(parts.next()?)?,
+            turn: parts.next()?.parse().ok()?,
+        })
+    }
+}

@@ -1,0 +1,254 @@
+//! Chat moderation endpoints, for the seller, the chat's own moderators (`hosts`), site moderators and operators.
+
+use super::{TEXT_MAX, word_filter};
+use crate::{
+    accounts::guest::base32,
+    auctions::queries::read_visible,
+    auth::{User, wall_ms},
+    dto::ChatSettingsBody,
+    edge::AppState,
+    http::{
+        AuctionPath, AuthUser, IdempotencyKey, Json,
+        problem::{EdgeCode, Problem},
+    },
+    ports::{ChatEvent, ChatLine, ChatOrder, Freshness},
+};
+use auction::{
+    AuctionId, Id, Reason,
+    house::{Ask, Order},
+};
+use axum::extract::State;
+use futures_util::StreamExt;
+use serde::{Deserialize, Serialize};
+use std::{sync::Arc, time::Duration};
+use utoipa::ToSchema;
+
+/// Maximum length of a banned word in characters.
+const MAX_WORD_CHARS: usize = 30;
+
+/// A chat moderation action.
+#[derive(Serialize, Deserialize, ToSchema)]
+#[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
+#[schema(as = ChatOrder)]
+pub(crate) enum ModerationRequest {
+    /// Sets slow mode to `s` seconds between two messages of one user. 0 disables it.
+    Slow {
+        #[schema(maximum = 600)]
+        s: u32,
+    },
+    /// Mutes a user. 0 minutes unmutes the user.
+    Quiet {
+        #[schema(pattern = "^[A-Za-z0-9_-]{1,64}$")]
+        who: String,
+        #[schema(maximum = 10_080)]
+        minutes: u32,
+    },
+    /// Adds or removes a moderator.
+    Host {
+        #[schema(pattern = "^[A-Za-z0-9_-]{1,64}$")]
+        who: String,
+        is: bool,
+    },
+    /// Pins a message above the chat. An empty text unpins it.
+    Pin {
+        #[schema(max_length = 300)]
+        text: String,
+    },
+    /// Deletes a message.
+    Delete { chat_epoch: u64, cseq: u64 },
+    /// Bans or unbans a word.
+    Word {
+        /// At least two letters or digits.
+        #[schema(max_length = 30, pattern = "[가-힣a-zA-Z0-9].*[가-힣a-zA-Z0-9]")]
+        word: String,
+        is: bool,
+    },
+    /// Posts an announcement.
+    Announce {
+        #[schema(
+            min_length = 1,
+            max_length = 300,
+            pattern = r"^[^\x00-\x1f\x7f-\x9f]*[^\s\x00-\x1f\x7f-\x9f][^\x00-\x1f\x7f-\x9f]*$"
+        )]
+        text: String,
+    },
+}
+
+impl ModerationRequest {
+    /// Validates the request and converts it to a port command.
+    fn into_command(self, auction: &AuctionId, user: &User, key: Option<Id>) -> Result<ChatOrder, Problem> {
+        let unavailable = || Problem::edge(EdgeCode::Unavailable);
+        let person = |who: &str| {
+            Id::parse(who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))
+        };
+        let rule = |order| {
+            ChatOrder::House(Ask {
+                auction: auction.clone(),
+                actor: user.actor(),
+                // The leader sets the time.
+                now_ms: 0,
+                order,
+            })
+        };
+        Ok(match self {
+            ModerationRequest::Slow { s } => rule(Order::Slow { s }),
+            ModerationRequest::Quiet { who, minutes } => rule(Order::Quiet {
+                who: person(&who)?,
+                for_ms: u64::from(minutes) * 60_000,
+            }),
+            ModerationRequest::Host { who, is } => rule(Order::Host { who: person(&who)?, is }),
+            ModerationRequest::Pin { text } if text.chars().count() > TEXT_MAX => {
+                return Err(Problem::reason(Reason::Invalid).with_detail("text: at most 300 characters"));
+            }
+            ModerationRequest::Pin { text } => rule(Order::Pin {
+                text: text.trim().into(),
+            }),
+            ModerationRequest::Word { word, is } => {
+                let invalid = || Problem::reason(Reason::Invalid).with_detail("word: must be 2 to 30 characters");
+                let word = word_filter::normalize_word(&word).filter(|word| word.chars().count() <= MAX_WORD_CHARS);
+                rule(Order::Word {
+                    word: word.ok_or_else(invalid)?,
+                    is,
+                })
+            }
+            ModerationRequest::Announce { text } => ChatOrder::Announce {
+                auction: auction.clone(),
+                actor: user.actor(),
+                line: ChatLine {
+                    chat_epoch: 0,
+                    cseq: 0,
+                    from: user.id.clone(),
+                    name: user.name.clone(),
+                    id: key
+                        .or_else(|| Id::parse(&base32(rand::random(), 12)))
+                        .ok_or_else(unavailable)?,
+                    text,
+                    act: None,
+                    loud: true,
+                    at_ms: 0,
+                },
+            },
+            ModerationRequest::Delete { chat_epoch, cseq } => ChatOrder::TakeBack {
+                auction: auction.clone(),
+                actor: user.actor(),
+                place: (chat_epoch, cseq),
+            },
+        })
+    }
+}
+
+impl From<&ChatOrder> for ModerationRequest {
+    fn from(order: &ChatOrder) -> ModerationRequest {
+        match order {
+            ChatOrder::TakeBack {
+                place: (chat_epoch, cseq),
+                ..
+            } => ModerationRequest::Delete {
+                chat_epoch: *chat_epoch,
+                cseq: *cseq,
+            },
+            ChatOrder::Announce { line, .. } => ModerationRequest::Announce {
+                text: line.text.clone(),
+            },
+            ChatOrder::House(ask) => match &ask.order {
+                Order::Slow { s } => ModerationRequest::Slow { s: *s },
+                Order::Quiet { who, for_ms } => ModerationRequest::Quiet {
+                    who: who.into(),
+                    minutes: u32::try_from(for_ms / 60_000).unwrap_or(u32::MAX),
+                },
+                Order::Host { who, is } => ModerationRequest::Host {
+                    who: who.into(),
+                    is: *is,
+                },
+                Order::Pin { text } => ModerationRequest::Pin { text: text.clone() },
+                Order::Word { word, is } => ModerationRequest::Word {
+                    word: word.clone(),
+                    is: *is,
+                },
+            },
+        }
+    }
+}
+
+/// Moderate an auction's chat. All viewers receive the resulting settings.
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/chat/orders", params(("id" = String, Path)), request_body = ModerationRequest,
+    responses((status = 200, body = ChatSettingsBody), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 422, body = Problem), (status = 429, body = Problem)))]
+pub(crate) async fn moderate(
+    State(state): State<Arc<AppState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+    key: IdempotencyKey,
+    Json(request): Json<ModerationRequest>,
+) -> Result<axum::Json<ChatSettingsBody>, Problem> {
+    state.limit_command(&user)?;
+    let shard = state.routes.shard_of(&auction);
+    let order = request.into_command(&auction, &user, key.0)?;
+    let chats = &state.ports.chats;
+    let result = state
+        .routes
+        .at_leader(shard, |node| chats.order(node, order.clone()))
+        .await?;
+    match result {
+        Ok(house) => Ok(axum::Json(ChatSettingsBody::for_moderators(&house, wall_ms()))),
+        // The message to delete does not exist.
+        Err(Reason::Stale) => Err(Problem::edge(EdgeCode::NoLine)),
+        Err(reason) => Err(Problem::reason(reason)),
+    }
+}
+
+/// How long to wait for the leader's first stream item, which holds the settings.
+const FIRST_ITEM_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// Get a chat's moderation settings, including banned words and muted users. For its moderators.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/orders", params(("id" = String, Path)),
+    responses((status = 200, body = ChatSettingsBody), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
+pub(crate) async fn settings(
+    State(state): State<Arc<AppState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<ChatSettingsBody>, Problem> {
+    let (shard, chats) = (state.routes.shard_of(&auction), &state.ports.chats);
+    // Fail fast for an unknown auction, which would otherwise wait for the timeout.
+    read_visible(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
+    // A subscription starts with the settings.
+    let mut event = state
+        .routes
+        .at_leader(shard, |node| chats.follow(node, &auction, None))
+        .await?;
+    let first = tokio::time::timeout(FIRST_ITEM_TIMEOUT, event.next())
+        .await
+        .ok()
+        .flatten();
+    match first.and_then(|line| line.act) {
+        Some(ChatEvent::House(house)) if house.is_kept_by(&user.actor()) => {
+            Ok(axum::Json(ChatSettingsBody::for_moderators(&house, wall_ms())))
+        }
+        Some(ChatEvent::House(_)) => Err(Problem::reason(Reason::Auth)),
+        _ => Err(Problem::reason(Reason::NotFound)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use auction::Rights;
+
+    #[test]
+    fn a_pinned_message_has_the_message_length_limit() {
+        let user = User {
+            id: Id::parse("seller").unwrap(),
+            name: "Seller".into(),
+            rights: Rights::default(),
+            expires_at_ms: 0,
+        };
+        let auction = AuctionId::parse("tea").unwrap();
+        for (chars, is_accepted) in [(TEXT_MAX, true), (TEXT_MAX + 1, false)] {
+            let pin = ModerationRequest::Pin {
+                text: "차".repeat(chars),
+            };
+            assert_eq!(pin.into_command(&auction, &user, None).is_ok(), is_accepted, "{chars}");
+        }
+    }
+}

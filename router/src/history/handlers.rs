@@ -1,0 +1,234 @@
+//! Endpoints that page through archived records: chat history, the moderation log, sales and the audit log.
+//!
+//! A shared archive is queried directly. With one archive per node, a record is stored on the node that wrote it, so
+//! all nodes are queried and the results merged.
+
+use super::records::{AuditRecord, ChatRecord, ModerationRecord, SaleRecord};
+use crate::{
+    auctions::queries::{query, read_visible},
+    auth::User,
+    edge::AppState,
+    http::{
+        AuctionPath, AuthUser, Caller, Peer,
+        problem::{EdgeCode, Problem},
+    },
+    ports::Freshness,
+    search::{self, handlers::PageQuery},
+};
+use archive::{Note, Place};
+use auction::{Id, Reason, Rights};
+use axum::extract::{Query, State, rejection::QueryRejection};
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+use utoipa::{IntoParams, ToSchema};
+
+const PAGE_MAX: usize = 100;
+
+/// Reads a page of a list, newest first, and the next cursor. With `require_all`, an unreachable node is an error.
+pub(crate) async fn page<T: DeserializeOwned>(
+    state: &Arc<AppState>,
+    list: &str,
+    limit: Option<u32>,
+    cursor: Option<&str>,
+    require_all: bool,
+) -> Result<(Vec<T>, Option<String>), Problem> {
+    let after = search::handlers::after(cursor)?;
+    let limit = limit.map_or(50, |limit| limit as usize).clamp(1, PAGE_MAX);
+    let archive = state
+        .ports
+        .archive
+        .as_ref()
+        .ok_or_else(search::handlers::archive_unavailable)?;
+    let notes = if archive.is_shared() {
+        let notes = archive.notes(list, after, limit).await;
+        notes.map_err(|_| search::handlers::archive_unavailable())?
+    } else {
+        merge_from_all_nodes(state, list, after, limit, require_all).await?
+    };
+    let next = notes.last().filter(|_| notes.len() == limit);
+    let next = next.map(|note| search::handlers::cursor(note.at_ms, &note.id));
+    let items = notes.iter().filter_map(|note| serde_json::from_str(&note.body).ok());
+    Ok((items.collect(), next))
+}
+
+/// Merges the records of all reachable nodes, keeping the latest version of each.
+async fn merge_from_all_nodes(
+    state: &Arc<AppState>,
+    list: &str,
+    after: Option<Place>,
+    limit: usize,
+    require_all: bool,
+) -> Result<Vec<Note>, Problem> {
+    let (map, chats) = (state.routes.map(), &state.ports.chats);
+    let nodes = map.nodes.keys();
+    let responses = join_all(nodes.map(|node| chats.notes(*node, list, after.clone(), limit))).await;
+    let failed = responses.iter().filter(|responses| responses.is_err()).count();
+    if failed == responses.len() || (require_all && failed > 0) {
+        return Err(search::handlers::archive_unavailable());
+    }
+    let mut notes: BTreeMap<(Reverse<u64>, String), Note> = BTreeMap::new();
+    for note in responses.into_iter().flatten().flatten() {
+        let known = notes
+            .entry((Reverse(note.at_ms), note.id.clone()))
+            .or_insert_with(|| note.clone());
+        if note.order > known.order {
+            *known = note;
+        }
+    }
+    Ok(notes.into_values().take(limit).collect())
+}
+
+/// Whether a user may see deleted messages and the moderation log.
+fn can_moderate(user: &User, seller: &Id) -> bool {
+    user.id == *seller || user.rights.has(Rights::MODERATOR) || user.can_audit()
+}
+
+/// A page of chat history.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct SaidPage {
+    /// Newest first.
+    items: Vec<ChatRecord>,
+    /// Cursor of the next page, or `null` on the last page.
+    next: Option<String>,
+}
+
+/// List an auction's full chat history.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/history", params(("id" = String, Path), PageQuery),
+    responses((status = 200, body = SaidPage), (status = 400, body = Problem), (status = 404, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
+pub(crate) async fn chat(
+    State(state): State<Arc<AppState>>,
+    AuctionPath(auction): AuctionPath,
+    Peer(peer): Peer,
+    Caller(user): Caller,
+    params: Result<Query<PageQuery>, QueryRejection>,
+) -> Result<axum::Json<SaidPage>, Problem> {
+    let params = query(params)?;
+    state.limit_read(peer, user.as_ref())?;
+    let view = read_visible(&state, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
+    let list = format!("chat/{auction}");
+    let (mut items, next) = page::<ChatRecord>(&state, &list, params.limit, params.cursor.as_deref(), false).await?;
+    let is_moderator = user.is_some_and(|user| can_moderate(&user, &view.definition.seller));
+    items.retain(|line| is_moderator || line.gone_by.is_none());
+    let people: BTreeSet<Id> = items.iter().filter_map(|line| Id::parse(&line.from)).collect();
+    let names = state.names_of(people).await;
+    for line in &mut items {
+        if let Some(name) = names.get(&line.from) {
+            line.name.clone_from(name);
+        }
+    }
+    Ok(axum::Json(SaidPage { items, next }))
+}
+
+/// A page of the moderation log.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct KeptPage {
+    /// Newest first.
+    items: Vec<ModerationRecord>,
+    /// Cursor of the next page, or `null` on the last page.
+    next: Option<String>,
+}
+
+/// List the moderation actions in an auction's chat. For its seller, moderators, operators and auditors.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/deeds", params(("id" = String, Path), PageQuery),
+    responses((status = 200, body = KeptPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 503, body = Problem)))]
+pub(crate) async fn moderation_log(
+    State(state): State<Arc<AppState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+    params: Result<Query<PageQuery>, QueryRejection>,
+) -> Result<axum::Json<KeptPage>, Problem> {
+    let params = query(params)?;
+    let view = read_visible(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
+    if !can_moderate(&user, &view.definition.seller) {
+        return Err(Problem::reason(Reason::Auth).with_detail("requires the seller or a moderator"));
+    }
+    let list = format!("kept/{auction}");
+    let (items, next) = page(&state, &list, params.limit, params.cursor.as_deref(), false).await?;
+    Ok(axum::Json(KeptPage { items, next }))
+}
+
+/// Filter and pagination.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct SalesQuery {
+    /// A user id or `all`, for operators and auditors. The default is the caller's own sales and purchases.
+    #[param(pattern = "^[A-Za-z0-9_-]{1,64}$")]
+    who: Option<String>,
+    /// At most 100.
+    limit: Option<u32>,
+    /// The previous page's `next`.
+    cursor: Option<String>,
+}
+
+/// A page of sales.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct SoldPage {
+    /// Newest first.
+    items: Vec<SaleRecord>,
+    /// Cursor of the next page, or `null` on the last page.
+    next: Option<String>,
+}
+
+/// List sales and the state of their orders.
+#[utoipa::path(get, path = "/api/v1/orders", params(SalesQuery),
+    responses((status = 200, body = SoldPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 503, body = Problem)))]
+pub(crate) async fn sales(
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
+    params: Result<Query<SalesQuery>, QueryRejection>,
+) -> Result<axum::Json<SoldPage>, Problem> {
+    let params = query(params)?;
+    state.limit_command(&user)?;
+    let who = match params.who.as_deref().map(Id::parse) {
+        None => user.id.clone(),
+        Some(Some(who)) => who,
+        Some(None) => return Err(Problem::edge(EdgeCode::BadRequest).with_detail("who: must be a user id or all")),
+    };
+    let is_own = who == user.id;
+    if !is_own && !user.can_audit() {
+        return Err(
+            Problem::reason(Reason::Auth).with_detail("other users' orders require the operator or auditor role")
+        );
+    }
+    let list = if who.as_str() == "all" {
+        "orders".into()
+    } else {
+        format!("orders/{who}")
+    };
+    let (mut items, next) = page::<SaleRecord>(&state, &list, params.limit, params.cursor.as_deref(), false).await?;
+    items.retain(|sold| !is_own || sold.belongs_to(&user.id));
+    Ok(axum::Json(SoldPage { items, next }))
+}
+
+/// A page of the audit log.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct DeedPage {
+    /// Newest first.
+    items: Vec<AuditRecord>,
+    /// Cursor of the next page, or `null` on the last page.
+    next: Option<String>,
+}
+
+/// List staff actions on the cluster, on accounts, and on other users' auctions and chats. For operators and auditors.
+#[utoipa::path(get, path = "/api/v1/admin/audit", params(PageQuery),
+    responses((status = 200, body = DeedPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 503, body = Problem)))]
+pub(crate) async fn audit(
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
+    params: Result<Query<PageQuery>, QueryRejection>,
+) -> Result<axum::Json<DeedPage>, Problem> {
+    let params = query(params)?;
+    if !user.can_audit() {
+        return Err(Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role"));
+    }
+    let (items, next) = page(&state, "audit", params.limit, params.cursor.as_deref(), false).await?;
+    Ok(axum::Json(DeedPage { items, next }))
+}

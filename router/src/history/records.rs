@@ -1,0 +1,222 @@
+//! The JSON records that the archive stores: auctions, events, orders, chat messages, moderation actions and audit
+//! entries.
+//!
+//! They use the API's own format and are served as stored, so their field names and list names must not change.
+
+use crate::{
+    accounts::name_cache::is_registered,
+    chat::moderation::ModerationRequest,
+    dto::{AuctionBody, EventBody},
+    ports::{ChatLine, ChatOrder},
+};
+use archive::Note;
+use auction::{AuctionId, AuctionView, Event, Id, house::House, order};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use utoipa::ToSchema;
+
+/// A sale and the latest state of its order.
+#[derive(Serialize, Deserialize, ToSchema)]
+#[schema(as = Sold)]
+pub(crate) struct SaleRecord {
+    pub(crate) auction: String,
+    pub(crate) title: String,
+    pub(crate) seller: String,
+    /// The current or last buyer.
+    pub(crate) to: String,
+    /// In minor units.
+    pub(crate) amount: u64,
+    pub(crate) currency: String,
+    /// `open` (awaiting payment), `held` (paid, awaiting delivery), `settled` or `free` (no buyer).
+    pub(crate) stage: String,
+    /// 1 for the winner, and one more for each second-chance offer.
+    pub(crate) offer: u32,
+    /// Time of the last change in Unix milliseconds, or 0 if unchanged since the close.
+    pub(crate) changed_ms: u64,
+}
+
+impl SaleRecord {
+    /// Whether the user is the seller or the current buyer.
+    pub(crate) fn belongs_to(&self, who: &Id) -> bool {
+        self.seller == who.as_str() || self.to == who.as_str()
+    }
+}
+
+/// An archived chat message.
+#[derive(Serialize, Deserialize, ToSchema)]
+#[schema(as = Said)]
+pub(crate) struct ChatRecord {
+    /// Unix milliseconds.
+    pub(crate) at_ms: u64,
+    pub(crate) chat_epoch: u64,
+    pub(crate) cseq: u64,
+    pub(crate) from: String,
+    /// The sender's current display name. Empty if the account was deleted.
+    pub(crate) name: String,
+    pub(crate) text: String,
+    /// The message is a moderator's announcement.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) loud: bool,
+    /// The moderator who deleted it. Only moderators see deleted messages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) gone_by: Option<String>,
+}
+
+/// A chat message in its sender's data export.
+#[derive(Serialize, Deserialize, ToSchema)]
+#[schema(as = OwnLine)]
+pub(crate) struct OwnChatRecord {
+    /// The chat's auction.
+    pub(crate) auction: String,
+    /// Unix milliseconds.
+    pub(crate) at_ms: u64,
+    pub(crate) text: String,
+}
+
+/// An entry in a chat's moderation log.
+#[derive(Serialize, Deserialize, ToSchema)]
+#[schema(as = ChatDeed)]
+pub(crate) struct ModerationRecord {
+    /// Unix milliseconds.
+    pub(crate) at_ms: u64,
+    /// The moderator.
+    pub(crate) by: String,
+    #[schema(value_type = ModerationRequest)]
+    pub(crate) order: Box<RawValue>,
+}
+
+/// An entry in the audit log.
+#[derive(Serialize, Deserialize, ToSchema)]
+#[schema(as = Deed)]
+pub(crate) struct AuditRecord {
+    /// Unix milliseconds.
+    pub(crate) at_ms: u64,
+    pub(crate) who: String,
+    pub(crate) what: String,
+    /// The reason given, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) why: Option<String>,
+}
+
+/// An auction, as JSON.
+#[must_use]
+pub fn auction(view: &AuctionView, shard: u32) -> String {
+    json(&AuctionBody::of(view, shard, None))
+}
+
+/// An event, as JSON.
+#[must_use]
+pub fn event(event: &Event) -> String {
+    json(&EventBody::from(event))
+}
+
+/// A sale's order, as JSON.
+#[must_use]
+pub fn order(view: &AuctionView, order: &order::Order) -> String {
+    json(&SaleRecord {
+        auction: (&view.id).into(),
+        title: view.definition.title.clone(),
+        seller: (&order.seller).into(),
+        to: (&order.to).into(),
+        amount: order.amount,
+        currency: order.currency.as_str().into(),
+        stage: order.stage.word().into(),
+        offer: order.offer,
+        changed_ms: order.changed_ms,
+    })
+}
+
+/// The record of a chat message. `gone_by` is the moderator who deleted it. A registered user's name is not stored,
+/// because the account may be deleted later.
+#[must_use]
+pub fn chat_message(auction: &AuctionId, line: &ChatLine, gone_by: Option<&Id>) -> Note {
+    let body = ChatRecord {
+        at_ms: line.at_ms,
+        chat_epoch: line.chat_epoch,
+        cseq: line.cseq,
+        from: (&line.from).into(),
+        name: if is_registered(&line.from) {
+            String::new()
+        } else {
+            line.name.clone()
+        },
+        text: line.text.clone(),
+        loud: line.loud,
+        gone_by: gone_by.map(Into::into),
+    };
+    Note {
+        list: format!("chat/{auction}"),
+        at_ms: line.at_ms,
+        // Inverted, so that messages of the same millisecond also sort newest first.
+        id: format!("{:016x}-{:016x}", !line.chat_epoch, !line.cseq),
+        order: 1 + u64::from(gone_by.is_some()),
+        body: json(&body),
+    }
+}
+
+/// A copy of the message for a registered sender's data export. It survives deletion by a moderator.
+#[must_use]
+pub fn own_chat_message(auction: &AuctionId, line: &ChatLine) -> Option<Note> {
+    is_registered(&line.from).then(|| Note {
+        list: format!("said/{}", line.from),
+        body: json(&OwnChatRecord {
+            auction: auction.into(),
+            at_ms: line.at_ms,
+            text: line.text.clone(),
+        }),
+        ..chat_message(auction, line, None)
+    })
+}
+
+/// The moderation log record, plus an audit entry if the actor is not the chat's seller or one of its moderators.
+#[must_use]
+pub fn moderation(order: &ChatOrder, house: &House, at_ms: u64) -> Vec<Note> {
+    let (auction, actor) = (order.auction(), order.actor());
+    let request = json(&ModerationRequest::from(order));
+    let mut notes = Vec::new();
+    if !house.is_home_of(&actor.id) {
+        notes.push(audit_entry(
+            at_ms,
+            actor.id.as_str(),
+            &format!("chat of {auction}: {request}"),
+            None,
+        ));
+    }
+    if let Ok(order) = RawValue::from_string(request) {
+        let by = (&actor.id).into();
+        notes.push(Note {
+            list: format!("kept/{auction}"),
+            at_ms,
+            id: random_id(),
+            order: 1,
+            body: json(&ModerationRecord { at_ms, by, order }),
+        });
+    }
+    notes
+}
+
+/// The audit entry of a staff action.
+#[must_use]
+pub fn audit_entry(at_ms: u64, who: &str, what: &str, why: Option<&str>) -> Note {
+    Note {
+        list: "audit".into(),
+        at_ms,
+        id: random_id(),
+        order: 1,
+        body: json(&AuditRecord {
+            at_ms,
+            who: who.into(),
+            what: what.into(),
+            why: why.map(Into::into),
+        }),
+    }
+}
+
+fn random_id() -> String {
+    hex::encode(rand::random::<[u8; 8]>())
+}
+
+/// Serializing these types cannot fail.
+fn json(value: &impl serde::Serialize) -> String {
+    serde_json::to_string(value).unwrap_or_else(|_| "{}".into())
+}

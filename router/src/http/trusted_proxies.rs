@@ -1,0 +1,155 @@
+//! Determines the client's address from `X-Forwarded-For` behind trusted proxies.
+//!
+//! ```text
+//!   client 203.0.113.9 --> 10.0.0.7 (trusted) --> edge    X-Forwarded-For: 6.6.6.6, 203.0.113.9
+//!                                                        spoofed ---^        ^--- appended by 10.0.0.7
+//! ```
+//!
+//! Each proxy appends its peer's address. The list is therefore read from the right, and the first untrusted address is
+//! the client's. Entries to the left of it can be forged.
+
+use axum::http::HeaderMap;
+use std::{fmt, net::IpAddr, str::FromStr};
+
+/// Maximum entries examined.
+const HOPS_MAX: usize = 16;
+
+/// The networks of trusted proxies.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Proxies(Vec<Network>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Network {
+    address: IpAddr,
+    bits: u8,
+}
+
+/// A list entry that is neither an address nor a CIDR block.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct InvalidNetwork(String);
+
+impl fmt::Display for InvalidNetwork {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?} is not an address or a network such as 10.0.0.0/8", self.0)
+    }
+}
+
+impl FromStr for Proxies {
+    type Err = InvalidNetwork;
+
+    /// Parses comma-separated addresses and CIDR blocks.
+    fn from_str(text: &str) -> Result<Proxies, InvalidNetwork> {
+        let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
+        let network = |part: &str| Network::parse(part).ok_or_else(|| InvalidNetwork(part.into()));
+        parts.map(network).collect::<Result<_, _>>().map(Proxies)
+    }
+}
+
+impl Network {
+    fn parse(text: &str) -> Option<Network> {
+        let (address, bits) = text.split_once('/').map_or((text, None), |(a, bits)| (a, Some(bits)));
+        let address: IpAddr = address.parse().ok()?;
+        let max_bits = if address.is_ipv4() { 32 } else { 128 };
+        let bits = bits.map_or(Some(max_bits), |bits| bits.parse().ok())?;
+        (bits <= max_bits).then_some(Network { address, bits })
+    }
+
+    fn contains(&self, address: IpAddr) -> bool {
+        // Left-align both families in 128 bits.
+        let wide = |address: IpAddr| match address {
+            IpAddr::V4(v4) => u128::from(u32::from(v4)) << 96,
+            IpAddr::V6(v6) => u128::from(v6),
+        };
+        let mask = u128::MAX.checked_shl(128 - u32::from(self.bits)).unwrap_or_default();
+        self.address.is_ipv4() == address.is_ipv4() && (wide(self.address) ^ wide(address)) & mask == 0
+    }
+}
+
+impl Proxies {
+    fn trusted(&self, address: IpAddr) -> bool {
+        self.0.iter().any(|network| network.contains(address))
+    }
+
+    /// The client's address for a request received from `peer`.
+    pub(crate) fn client(&self, peer: IpAddr, headers: &HeaderMap) -> IpAddr {
+        let mut client = peer.to_canonical();
+        if !self.trusted(client) {
+            return client;
+        }
+        let lines: Vec<&str> = headers
+            .get_all("x-forwarded-for")
+            .iter()
+            .filter_map(|line| line.to_str().ok())
+            .collect();
+        let entries = lines.iter().rev().flat_map(|line| line.rsplit(','));
+        for entry in entries.take(HOPS_MAX) {
+            // After a malformed entry, the proxy that wrote it is the last known hop.
+            let Ok(address) = entry.trim().parse::<IpAddr>() else {
+                break;
+            };
+            client = address.to_canonical();
+            if !self.trusted(client) {
+                break;
+            }
+        }
+        client
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    /// trusted | peer | X-Forwarded-For, line by line | client
+    #[track_caller]
+    fn check(trusted: &str, peer: &str, lines: &[&str], client: &str) {
+        let mut headers = HeaderMap::new();
+        for line in lines {
+            headers.append("x-forwarded-for", line.parse().unwrap());
+        }
+        let proxies: Proxies = trusted.parse().unwrap();
+        let found = proxies.client(peer.parse().unwrap(), &headers);
+        assert_eq!(found, client.parse::<IpAddr>().unwrap(), "{trusted} {peer} {lines:?}");
+    }
+
+    #[test]
+    fn only_trusted_proxies_can_forward_an_address() {
+        check("", "1.1.1.1", &["9.9.9.9"], "1.1.1.1");
+        check("10.0.0.0/8", "1.1.1.1", &["9.9.9.9"], "1.1.1.1");
+        check("10.0.0.0/8", "10.2.3.4", &["9.9.9.9"], "9.9.9.9");
+        check("10.0.0.0/8", "10.2.3.4", &[], "10.2.3.4");
+        check("10.0.0.0/8", "::ffff:10.2.3.4", &["9.9.9.9"], "9.9.9.9");
+        check(
+            "fd00::/8, 10.0.0.1",
+            "fd00::7",
+            &["2001:db8::9, 10.0.0.1"],
+            "2001:db8::9",
+        );
+        check("0.0.0.0/0", "1.1.1.1", &["9.9.9.9"], "9.9.9.9");
+    }
+
+    #[test]
+    fn client_supplied_entries_are_ignored() {
+        check("10.0.0.0/8", "10.0.0.7", &["6.6.6.6, 9.9.9.9"], "9.9.9.9");
+        check("10.0.0.0/8", "10.0.0.7", &["6.6.6.6", "9.9.9.9, 10.0.0.8"], "9.9.9.9");
+        check("10.0.0.0/8", "10.0.0.7", &["9.9.9.9, nonsense"], "10.0.0.7");
+        check("10.0.0.0/8", "10.0.0.7", &["9.9.9.9, nonsense, 10.0.0.8"], "10.0.0.8");
+        let long = vec!["10.0.0.1"; 100].join(",");
+        check("10.0.0.0/8", "10.0.0.7", &[&format!("9.9.9.9,{long}")], "10.0.0.1");
+    }
+
+    #[test]
+    fn malformed_lists_are_rejected() {
+        for text in [
+            "a",
+            "10.0.0.0/33",
+            "::/129",
+            "10.0.0.0/",
+            "10.0.0.0/-1",
+            "10.0.0.1;10.0.0.2",
+        ] {
+            assert!(text.parse::<Proxies>().is_err(), "{text}");
+        }
+    }
+}

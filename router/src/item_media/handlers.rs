@@ -1,0 +1,366 @@
+//! Endpoints that list, order and delete an item's images and videos, and serve their files.
+//!
+//! Files are immutable and have unguessable names, so caches may keep them forever. With `items.sign_h` set, URLs carry
+//! an expiring signature. It is part of the path, so that relative URLs in a playlist inherit it, and it is the same on
+//! all nodes for hours, so that caches stay effective.
+
+use super::worker;
+use crate::{
+    auctions::queries::read_visible,
+    auth::wall_ms,
+    edge::AppState,
+    http::{
+        AuctionPath, AuthUser, Caller, Json,
+        problem::{EdgeCode, Problem},
+    },
+    ports::Freshness,
+    recordings::{
+        RangeRequest,
+        handlers::{etag_matches, file_response, range_not_satisfiable, requested_range, with_cache_headers},
+    },
+};
+use auction::{
+    Id, Reason, Rights,
+    goods::{Good, Stage, Step},
+};
+use axum::{
+    body::Body,
+    extract::{Path, State},
+    http::{HeaderMap, HeaderValue, StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+const ONE_YEAR_S: u64 = 31_536_000;
+/// Cache policy of the cover redirect, whose target may change.
+const COVER_CACHE: &str = "public, max-age=60";
+/// Cache policy of the WebP fallback for an AVIF file, which may appear within a second or never.
+const FALLBACK_CACHE: &str = "public, max-age=3600";
+
+/// An image or video of an item.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Good)]
+pub(crate) struct MediaBody {
+    id: String,
+    /// `picture` or `film`.
+    kind: &'static str,
+    /// The uploaded file's name.
+    name: String,
+    /// `ready` if it can be shown. The seller also sees `working`, `waiting` (will be retried), `refused` and
+    /// `given_up` (an operator can retry it).
+    work: &'static str,
+    /// Progress in parts per million.
+    done_ppm: u32,
+    /// The reason for a failure or retry: `damaged`, `kind`, `too_large`, `too_long`, `trouble` or `silent`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    why: Option<String>,
+    /// Base URL of the files: `AT/wWIDTH.webp`, and `AT/index.m3u8` for a video.
+    at: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shown: Option<MediaInfoBody>,
+}
+
+/// The metadata needed to display an image or video.
+#[derive(Serialize, Deserialize, ToSchema)]
+#[schema(as = GoodShown)]
+pub(crate) struct MediaInfoBody {
+    /// Width of the largest rendition. `h` is its height.
+    w: u32,
+    h: u32,
+    /// The available widths.
+    sizes: Vec<u32>,
+    /// A blurred placeholder, as a `data:` URL.
+    blur: String,
+    /// A video's duration in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    film_ms: Option<u64>,
+}
+
+/// An item's images and videos.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Goods)]
+pub(crate) struct Gallery {
+    /// In display order.
+    items: Vec<MediaBody>,
+}
+
+impl Gallery {
+    fn of(state: &AppState, auction: &Id, goods: &[Good], own: bool) -> Gallery {
+        let shared = state.ports.goods.as_ref().is_none_or(goods::Store::is_shared);
+        let (map, me) = (state.routes.map(), state.ports.map.me());
+        let items = goods
+            .iter()
+            .filter(|good| good.stage == Stage::Ready || own && good.stage != Stage::Gone)
+            .map(|good| {
+                // Without a shared store, only the node that processed it has the files.
+                let is_remote_holder = |node: &&placement::Node| !shared && node.id != me && node.id.0 == good.node;
+                let node = map.nodes.values().find(is_remote_holder);
+                let host = match node {
+                    Some(node) => node.http.as_str(),
+                    None if shared => state.options.items_url.as_str(),
+                    None => "",
+                };
+                let is_ready = good.stage == Stage::Ready;
+                MediaBody {
+                    id: String::from(&good.id),
+                    kind: good.kind.word(),
+                    name: good.name.clone(),
+                    work: good.stage.word(),
+                    done_ppm: good.done_ppm,
+                    why: Some(good.said.clone()).filter(|why| !is_ready && !why.is_empty()),
+                    at: base_url(state, host, auction, &good.id),
+                    shown: is_ready.then(|| serde_json::from_str(&good.said).ok()).flatten(),
+                }
+            });
+        Gallery { items: items.collect() }
+    }
+}
+
+/// The base URL of an image's or video's files, signed if URLs expire.
+fn base_url(state: &AppState, host: &str, auction: &Id, good: &Id) -> String {
+    let plain = format!("{}/goods/{auction}/{good}", host.trim_end_matches('/'));
+    let period_ms = u64::from(state.options.items_sign_h) * 3_600_000;
+    if period_ms == 0 {
+        return plain;
+    }
+    // Rounding keeps the URL stable for one period and valid for one to two.
+    let end_ms = (wall_ms() / period_ms + 2) * period_ms;
+    let signature = state.signer.sign(
+        &signing_purpose(auction.as_str(), good.as_str()),
+        &format!("{end_ms:x}"),
+    );
+    format!("{plain}/until/{signature}")
+}
+
+/// The purpose string that binds a signature to one image or video.
+fn signing_purpose(auction: &str, good: &str) -> String {
+    format!("goods {auction}/{good}")
+}
+
+/// List an item's images and videos. The seller also sees those that are not ready.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/goods", operation_id = "goods", params(("id" = String, Path)),
+    responses((status = 200, body = Gallery), (status = 404, body = Problem), (status = 409, body = Problem)))]
+pub(crate) async fn list(
+    State(state): State<Arc<AppState>>,
+    AuctionPath(auction): AuctionPath,
+    Caller(user): Caller,
+) -> Result<axum::Json<Gallery>, Problem> {
+    let view = read_visible(&state, &auction, Freshness::AtLeast(0), user.as_ref()).await?;
+    let own = user.is_some_and(|user| user.id == view.definition.seller);
+    let goods = worker::read_gallery(&state, &auction).await?;
+    Ok(axum::Json(Gallery::of(&state, &auction, &goods, own)))
+}
+
+/// A display order.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = GoodsOrder)]
+pub(crate) struct ReorderRequest {
+    /// The ids to put first, in order.
+    #[schema(max_items = 24)]
+    ids: Vec<String>,
+}
+
+/// Reorder an item's images and videos. For the seller.
+#[utoipa::path(put, path = "/api/v1/auctions/{id}/goods", operation_id = "goods_arrange", params(("id" = String, Path)), request_body = ReorderRequest,
+    responses((status = 200, body = Gallery), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem),
+        (status = 422, body = Problem)))]
+pub(crate) async fn arrange(
+    State(state): State<Arc<AppState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+    Json(order): Json<ReorderRequest>,
+) -> Result<axum::Json<Gallery>, Problem> {
+    state.limit_command(&user)?;
+    if order.ids.len() > auction::goods::GOODS_MAX {
+        return Err(Problem::reason(Reason::Invalid).with_detail("ids: at most 24"));
+    }
+    // Malformed ids are ignored like unknown ones.
+    let ids = order.ids.iter().filter_map(|id| Id::parse(id)).collect();
+    let goods = worker::command(&state, &auction, user.actor(), Step::Arrange { ids }).await?;
+    let goods = goods.map_err(Problem::reason)?;
+    Ok(axum::Json(Gallery::of(&state, &auction, &goods, true)))
+}
+
+/// Delete an image or video. For the seller, moderators and operators.
+#[utoipa::path(delete, path = "/api/v1/auctions/{id}/goods/{good}", operation_id = "goods_drop", params(("id" = String, Path), ("good" = String, Path)),
+    responses((status = 200, body = Gallery), (status = 401, body = Problem), (status = 403, body = Problem), (status = 404, body = Problem)))]
+pub(crate) async fn delete(
+    State(state): State<Arc<AppState>>,
+    Path((auction, good)): Path<(String, String)>,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<Gallery>, Problem> {
+    state.limit_command(&user)?;
+    let not_found = || Problem::reason(Reason::NotFound);
+    let (auction, id) = (
+        Id::parse(&auction).ok_or_else(not_found)?,
+        Id::parse(&good).ok_or_else(not_found)?,
+    );
+    let step = Step::Drop { id: id.clone() };
+    let goods = match worker::command(&state, &auction, user.actor(), step).await? {
+        Err(Reason::NotFound) => {
+            let view = read_visible(&state, &auction, Freshness::AtLeast(0), Some(&user)).await?;
+            let staff = user.rights.has(Rights::OPERATOR) || user.rights.has(Rights::MODERATOR);
+            if !staff && view.definition.seller != user.id {
+                return Err(Problem::reason(Reason::Auth));
+            }
+            worker::remove_from_manifest(&state, &auction, &id).await?
+        }
+        result => result.map_err(Problem::reason)?,
+    };
+    // Without a shared store, the node that has the files deletes them on its next poll.
+    if let Some(store) = &state.ports.goods {
+        worker::delete_files(store, &auction, &id).await;
+    }
+    Ok(axum::Json(Gallery::of(&state, &auction, &goods, true)))
+}
+
+/// Redirect to an auction's cover image. Returns 204 if it has none.
+#[utoipa::path(get, path = "/goods/{id}/cover", operation_id = "goods_cover", params(("id" = String, Path)),
+    responses((status = 302), (status = 204), (status = 404, body = Problem), (status = 409, body = Problem)))]
+pub(crate) async fn cover(
+    State(state): State<Arc<AppState>>,
+    AuctionPath(auction): AuctionPath,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    // Drafts have no public cover. Their seller uses the media list.
+    read_visible(&state, &auction, Freshness::AtLeast(0), None).await?;
+    let goods = worker::read_gallery(&state, &auction).await?;
+    let first = Gallery::of(&state, &auction, &goods, false).items.into_iter().next();
+    let accepts = headers.get(header::ACCEPT).and_then(|accepts| accepts.to_str().ok());
+    let kind = match accepts {
+        Some(accepts) if accepts.contains("image/avif") => "avif",
+        _ => "webp",
+    };
+    let at = first.and_then(|good| Some(format!("{}/w{}.{kind}", good.at, cover_width(&good.shown?)?)));
+    let mut response = match at {
+        Some(at) => (StatusCode::FOUND, [(header::LOCATION, at)]).into_response(),
+        None => StatusCode::NO_CONTENT.into_response(),
+    };
+    for (name, value) in [(header::CACHE_CONTROL, COVER_CACHE), (header::VARY, "accept")] {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    Ok(response)
+}
+
+/// The smallest width that is sharp enough for a card on a phone.
+fn cover_width(shown: &MediaInfoBody) -> Option<u32> {
+    let enough = shown.sizes.iter().copied().find(|width| *width >= 600);
+    enough.or_else(|| shown.sizes.last().copied())
+}
+
+/// Get a file of an image or video.
+#[utoipa::path(get, path = "/goods/{id}/{good}/{file}", operation_id = "goods_file",
+    params(("id" = String, Path), ("good" = String, Path), ("file" = String, Path)),
+    responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), (status = 403, body = Problem), (status = 404, body = Problem),
+        (status = 416, body = Problem)))]
+pub(crate) async fn file(
+    State(state): State<Arc<AppState>>,
+    Path((auction, good, name)): Path<(String, String, String)>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    if state.options.items_sign_h > 0 {
+        return Err(Problem::reason(Reason::Auth).with_detail("this URL must be signed"));
+    }
+    send(&state, &auction, &good, &name, &headers, ONE_YEAR_S).await
+}
+
+/// Get a file of an image or video through a signed, expiring URL.
+#[utoipa::path(get, path = "/goods/{id}/{good}/until/{seal}/{file}", operation_id = "goods_sealed_file",
+    params(("id" = String, Path), ("good" = String, Path), ("seal" = String, Path), ("file" = String, Path)),
+    responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), (status = 403, body = Problem), (status = 404, body = Problem),
+        (status = 416, body = Problem)))]
+pub(crate) async fn signed_file(
+    State(state): State<Arc<AppState>>,
+    Path((auction, good, signature, name)): Path<(String, String, String, String)>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let verified = state.signer.verify(&signing_purpose(&auction, &good), &signature);
+    let end_ms = verified.and_then(|verified| u64::from_str_radix(verified.text, 16).ok());
+    let left_s = end_ms.map_or(0, |end_ms| end_ms.saturating_sub(wall_ms()) / 1_000);
+    if left_s == 0 {
+        return Err(Problem::reason(Reason::Auth).with_detail("this URL has expired or has an invalid signature"));
+    }
+    send(&state, &auction, &good, &name, &headers, left_s).await
+}
+
+/// Serves a file or a byte range, cacheable for `max_age_s`. AVIF is encoded later, if at all, so a missing AVIF file
+/// falls back to WebP for an hour. Browsers that accept AVIF also accept WebP and sniff the format.
+async fn send(
+    state: &AppState,
+    auction: &str,
+    good: &str,
+    name: &str,
+    headers: &HeaderMap,
+    max_age_s: u64,
+) -> Result<Response, Problem> {
+    let cache_control = format!("public, max-age={max_age_s}, immutable");
+    let sent = send_one(state, auction, good, name, headers, &cache_control).await;
+    match (sent, name.strip_suffix(".avif")) {
+        (Err(problem), Some(stem)) if problem.status == StatusCode::NOT_FOUND.as_u16() => {
+            send_one(state, auction, good, &format!("{stem}.webp"), headers, FALLBACK_CACHE).await
+        }
+        (sent, _) => sent,
+    }
+}
+
+async fn send_one(
+    state: &AppState,
+    auction: &str,
+    good: &str,
+    name: &str,
+    headers: &HeaderMap,
+    cache_control: &str,
+) -> Result<Response, Problem> {
+    let not_found = || Problem::reason(Reason::NotFound).with_detail("no such file");
+    let is_name = |name: &str| {
+        name.len() <= 40
+            && name
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b"._".contains(&byte))
+    };
+    if Id::parse(auction).is_none()
+        || Id::parse(good).is_none()
+        || !is_name(name)
+        // The metadata stored next to the files is private.
+        || matches!(goods::kind(name), "application/octet-stream" | "application/json")
+    {
+        return Err(not_found());
+    }
+    let unavailable = |why: object_store::Error| {
+        tracing::warn!(%why, "failed to read an item media file");
+        Problem::edge(EdgeCode::Unavailable).with_detail("the media store is unavailable")
+    };
+    let store = state.ports.goods.as_ref().ok_or_else(not_found)?;
+    let size = store
+        .size(auction, good, name)
+        .await
+        .map_err(unavailable)?
+        .filter(|size| *size > 0);
+    let size = size.ok_or_else(not_found)?;
+    let etag = format!("{good}.{name}");
+    // Check existence first, so that a deleted file is never revalidated.
+    if etag_matches(headers, &etag) {
+        return Ok(with_cache_headers(
+            StatusCode::NOT_MODIFIED.into_response(),
+            &etag,
+            cache_control,
+        ));
+    }
+    let (range, part) = match requested_range(headers, &etag, size) {
+        RangeRequest::Whole => (0..size, false),
+        RangeRequest::Part(part) => (part, true),
+        RangeRequest::Unsatisfiable => return Ok(range_not_satisfiable(size)),
+    };
+    let bytes = store
+        .read(auction, good, name, range.clone())
+        .await
+        .map_err(unavailable)?;
+    Ok(with_cache_headers(
+        file_response(Body::from_stream(bytes), goods::kind(name), size, range, part),
+        &etag,
+        cache_control,
+    ))
+}

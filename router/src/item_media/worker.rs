@@ -1,0 +1,425 @@
+//! The worker that processes uploaded images and videos. The node that received an upload starts the job, and any
+//! eligible node takes over an abandoned one.
+//!
+//! ```text
+//!   upload complete --Add--> the auction's shard grants a lease --goods::work--> Ready or Fail
+//!                                ^ heartbeat with progress, every few seconds
+//!   poll finds an expired lease --Take--> the same job, from the same chunks
+//! ```
+//!
+//! The shard owns the lease: a worker that returns after losing it is rejected and stops. Without a shared store, only
+//! the receiving node can run a job. A job that fails too often waits for an operator (see [`super::jobs`]). While the
+//! store is unreachable no job is claimed and failures do not count as attempts, so an outage of any length loses
+//! nothing.
+
+use crate::{auth::wall_ms, edge::AppState, http::problem::Problem, metrics};
+use auction::{
+    Actor, AuctionId, Id, Reason, Rights,
+    goods::{Ask, Good, Job, Kind, Shown, Sought, Stage, Step},
+};
+use bytes::Bytes;
+use futures_util::future::join_all;
+use goods::{Failed, Store};
+use placement::{NodeId, ShardId};
+use serde::{Deserialize, Serialize};
+use std::{
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicU32, Ordering},
+    },
+    time::Duration,
+};
+use tokio::{sync::Semaphore, time};
+
+/// How long a job stays claimed without a heartbeat.
+pub(crate) const LEASE: Duration = Duration::from_secs(15);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
+/// After this delay any node may claim a job, because the store may be unreachable from the shard's leader alone.
+const OVERDUE_MS: u64 = 60_000;
+/// Age at which an abandoned upload is deleted.
+const UPLOAD_TTL_MS: u64 = 24 * 3_600_000;
+const SWEEP_INTERVAL: Duration = Duration::from_secs(3_600);
+/// Timeout for saving the gallery manifest.
+const MANIFEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// One video at a time per node, because a transcode takes more than a core.
+static TRANSCODE_PERMITS: Semaphore = Semaphore::const_new(1);
+/// Location of the gallery manifest among an auction's files. It outlives the shard's own copy.
+const MANIFEST: (&str, &str) = ("gallery", "list.json");
+
+/// An entry of the gallery manifest. This is a stored format.
+#[derive(Serialize, Deserialize)]
+struct ManifestEntry {
+    id: String,
+    film: bool,
+    name: String,
+    node: u64,
+    said: String,
+}
+
+/// Applies a media command at the shard's leader and saves the resulting manifest.
+pub(crate) async fn command(state: &AppState, auction: &AuctionId, actor: Actor, step: Step) -> Result<Shown, Problem> {
+    let (shard, shards) = (state.routes.shard_of(auction), &state.ports.shards);
+    let request = Ask {
+        auction: auction.clone(),
+        actor,
+        // The leader sets the time.
+        now_ms: 0,
+        step,
+    };
+    let response = state.routes.at_leader(shard, |node| {
+        let request = Some(request.clone());
+        async move { shards.goods(node, shard, auction, request).await }
+    });
+    let result = response.await?;
+    if let (Ok(goods), Some(store)) = (&result, &state.ports.goods) {
+        save_manifest(store, auction, goods).await;
+    }
+    Ok(result)
+}
+
+/// Reads an auction's media from a replica, or from the manifest if the shard no longer has it.
+pub(crate) async fn read_gallery(state: &AppState, auction: &AuctionId) -> Result<Arc<Vec<Good>>, Problem> {
+    let (shard, shards) = (state.routes.shard_of(auction), &state.ports.shards);
+    let response = state
+        .routes
+        .nearest(shard, |node| shards.goods(node, shard, auction, None));
+    match response.await? {
+        Ok(goods) => Ok(goods),
+        Err(Reason::NotFound) => Ok(Arc::new(load_manifest(state, auction).await.unwrap_or_default())),
+        Err(reason) => Err(Problem::reason(reason)),
+    }
+}
+
+async fn save_manifest(store: &Store, auction: &AuctionId, goods: &[Good]) {
+    let ready = goods.iter().filter(|good| good.stage == Stage::Ready);
+    let entries = ready.map(|good| ManifestEntry {
+        id: String::from(&good.id),
+        film: good.kind == Kind::Film,
+        name: good.name.clone(),
+        node: good.node,
+        said: good.said.clone(),
+    });
+    let text = serde_json::to_vec(&entries.collect::<Vec<_>>()).unwrap_or_default();
+    let put = store.put(auction.as_str(), MANIFEST.0, MANIFEST.1, Bytes::from(text));
+    if !matches!(time::timeout(MANIFEST_TIMEOUT, put).await, Ok(Ok(()))) {
+        tracing::warn!(%auction, "failed to save the gallery manifest");
+    }
+}
+
+async fn load_manifest(state: &AppState, auction: &AuctionId) -> Option<Vec<Good>> {
+    use futures_util::TryStreamExt as _;
+    let (store, auction) = (state.ports.goods.as_ref()?, auction.as_str());
+    let size = store.size(auction, MANIFEST.0, MANIFEST.1).await.ok()??;
+    let text = store.read(auction, MANIFEST.0, MANIFEST.1, 0..size.max(1)).await.ok()?;
+    let text: Vec<Bytes> = text.try_collect().await.ok()?;
+    let entries: Vec<ManifestEntry> = serde_json::from_slice(&text.concat()).ok()?;
+    let good = |entry: ManifestEntry| {
+        Some(Good {
+            id: Id::parse(&entry.id)?,
+            kind: if entry.film { Kind::Film } else { Kind::Picture },
+            name: entry.name,
+            stage: Stage::Ready,
+            node: entry.node,
+            until_ms: 0,
+            tries: 0,
+            done_ppm: 1_000_000,
+            said: entry.said,
+        })
+    };
+    Some(entries.into_iter().filter_map(good).collect())
+}
+
+/// The actor for commands that a node issues itself.
+pub(crate) fn system_actor() -> Option<Actor> {
+    let rights = Rights::SYSTEM;
+    Id::parse("system").map(|id| Actor { id, rights })
+}
+
+/// Reports on a job. Returns the rejection if this node has lost the lease. An unreachable leader is ignored, because
+/// the lease outlasts an election.
+async fn report(state: &AppState, auction: &AuctionId, step: Step) -> Option<Reason> {
+    command(state, auction, system_actor()?, step).await.ok()?.err()
+}
+
+/// Deletes the files of removed media and returns whether that succeeded. Never call it for a job that another node
+/// took over, because its files have the same names.
+pub(crate) async fn delete_files(store: &Store, auction: &AuctionId, good: &Id) -> bool {
+    let deleted = store.drop(auction.as_str(), good.as_str()).await;
+    if let Err(why) = &deleted {
+        tracing::warn!(%auction, %good, %why, "failed to delete the files of removed media");
+    }
+    deleted.is_ok()
+}
+
+/// Removes an entry from the manifest of an auction whose shard no longer has it. Returns the remaining entries.
+pub(crate) async fn remove_from_manifest(
+    state: &AppState,
+    auction: &AuctionId,
+    good: &Id,
+) -> Result<Arc<Vec<Good>>, Problem> {
+    let mut goods = load_manifest(state, auction).await.unwrap_or_default();
+    let at = goods.iter().position(|one| one.id == *good);
+    goods.remove(at.ok_or_else(|| Problem::reason(Reason::NotFound))?);
+    if let Some(store) = &state.ports.goods {
+        save_manifest(store, auction, &goods).await;
+    }
+    Ok(Arc::new(goods))
+}
+
+/// Runs a job that this node has claimed, in the background.
+pub(crate) fn spawn_job(state: &Arc<AppState>, auction: AuctionId, good: Id, kind: Kind) {
+    let state = state.clone();
+    tokio::spawn(async move {
+        let Some(store) = state.ports.goods.clone() else { return };
+        let (node, done) = (state.ports.map.me().0, AtomicU32::new(0));
+        let lease = async {
+            loop {
+                time::sleep(HEARTBEAT_INTERVAL).await;
+                let step = Step::Go {
+                    id: good.clone(),
+                    node,
+                    for_ms: LEASE.as_millis() as u64,
+                    done_ppm: done.load(Ordering::Relaxed),
+                };
+                if let Some(why) = report(&state, &auction, step).await {
+                    return why;
+                }
+            }
+        };
+        let result = tokio::select! {
+            result = process(&store, &auction, &good, kind, &done) => result,
+            why = lease => {
+                tracing::info!(%auction, %good, why = why.code(), "lost the lease of a media job");
+                if why == Reason::NotFound {
+                    delete_files(&store, &auction, &good).await;
+                }
+                return;
+            }
+        };
+        finish(&state, &store, &auction, good, result).await;
+    });
+}
+
+async fn process(
+    store: &Store,
+    auction: &AuctionId,
+    good: &Id,
+    kind: Kind,
+    done: &AtomicU32,
+) -> Result<goods::Shown, Failed> {
+    let kind = match kind {
+        Kind::Picture => goods::Kind::Picture,
+        Kind::Film => goods::Kind::Film,
+    };
+    // The semaphore is never closed.
+    let _permit = match kind {
+        goods::Kind::Film => TRANSCODE_PERMITS.acquire().await.ok(),
+        goods::Kind::Picture => None,
+    };
+    let on_progress = |ppm| done.store(ppm, Ordering::Relaxed);
+    goods::work(store, good.as_str(), auction.as_str(), kind, on_progress).await
+}
+
+async fn finish(
+    state: &Arc<AppState>,
+    store: &Store,
+    auction: &AuctionId,
+    id: Id,
+    outcome: Result<goods::Shown, Failed>,
+) {
+    let node = state.ports.map.me().0;
+    let is_transient = outcome.as_ref().is_err_and(|failed| !failed.for_good);
+    let is_store_down = is_transient && store.answers().await.is_err();
+    let (step, is_final) = match outcome {
+        Err(_) if is_store_down => {
+            metrics::media_job("put_off");
+            (Step::PutOff { id: id.clone(), node }, false)
+        }
+        Ok(result) => {
+            metrics::media_job("ready");
+            let info_json = serde_json::to_string(&result).unwrap_or_default();
+            (
+                Step::Ready {
+                    id: id.clone(),
+                    node,
+                    said: info_json,
+                },
+                true,
+            )
+        }
+        Err(Failed { why, for_good }) => {
+            metrics::media_job(if for_good { "refused" } else { "failed" });
+            (
+                Step::Fail {
+                    id: id.clone(),
+                    node,
+                    why,
+                    for_good,
+                },
+                for_good,
+            )
+        }
+    };
+    // Retry through an election, until the leader responds or the lease expires.
+    let reported = async {
+        let actor = system_actor()?;
+        loop {
+            match command(state, auction, actor.clone(), step.clone()).await {
+                Ok(response) => return Some(response),
+                Err(_) => time::sleep(HEARTBEAT_INTERVAL).await,
+            }
+        }
+    };
+    let response = time::timeout(LEASE, reported).await.ok().flatten();
+    if matches!(response, Some(Err(Reason::NotFound))) {
+        delete_files(store, auction, &id).await;
+    }
+    if is_final && matches!(response, Some(Ok(_) | Err(Reason::NotFound))) {
+        let _ = store.spent(id.as_str()).await;
+    }
+}
+
+/// Deletes the files and upload of removed media, and then lets the shard drop its entry.
+async fn purge(state: &AppState, store: &Store, auction: &AuctionId, id: Id) {
+    if !delete_files(store, auction, &id).await || store.end(id.as_str()).await.is_err() {
+        return;
+    }
+    let step = Step::Fail {
+        id,
+        node: state.ports.map.me().0,
+        why: String::new(),
+        for_good: true,
+    };
+    report(state, auction, step).await;
+}
+
+/// Lists unclaimed jobs. Without a shared store, a job for this node may be in a shard that it does not replicate, so
+/// every other node is queried once for the shards that it leads. A leaderless shard is picked up by a later poll.
+async fn unclaimed_jobs(state: &AppState, store: &Store) -> Vec<Job> {
+    let mut jobs = state.ports.shards.pending_jobs();
+    let (map, me) = (state.routes.map(), state.ports.map.me());
+    let is_here = |shard: ShardId| map.replica_on(shard, me).is_some();
+    if store.is_shared() || (1..=map.shards).map(ShardId).all(is_here) {
+        return jobs;
+    }
+    let (filter, shards) = (Sought::FreeAt(me.0), &state.ports.shards);
+    let others = map.nodes.keys().filter(|node| **node != me);
+    let response = join_all(others.map(|node| shards.jobs(*node, &filter, state.options.jobs_max))).await;
+    let response = response.into_iter().flatten().flatten();
+    jobs.extend(response.filter(|job| !is_here(map.shard_of(job.auction.as_str()))));
+    jobs
+}
+
+/// Whether a job may still need this upload.
+async fn is_wanted(state: &AppState, store: &Store, upload: &str) -> object_store::Result<bool> {
+    let head = store.head(upload).await?;
+    let Some(auction) = head.and_then(|head| Id::parse(&head.auction)) else {
+        return Ok(false);
+    };
+    // If the shard is unreachable, keep the upload until the next sweep.
+    let Ok(goods) = read_gallery(state, &auction).await else {
+        return Ok(true);
+    };
+    let mut goods = goods.iter();
+    Ok(goods.any(|good| good.id.as_str() == upload && good.is_wanted(wall_ms())))
+}
+
+/// Deletes abandoned uploads.
+async fn sweep(state: &AppState, store: &Store) -> object_store::Result<()> {
+    for upload in store.stale(wall_ms().saturating_sub(UPLOAD_TTL_MS)).await? {
+        if !is_wanted(state, store, &upload).await? {
+            store.end(&upload).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Whether this node should claim a job. With a shared store that is the shard's leader, or any node once the job is
+/// overdue.
+fn should_claim(good: &Good, me: NodeId, shared: bool, leader: Option<NodeId>, now_ms: u64) -> bool {
+    let is_overdue = good.until_ms.saturating_add(OVERDUE_MS) < now_ms;
+    if shared {
+        is_overdue || leader == Some(me)
+    } else {
+        good.node == me.0
+    }
+}
+
+/// Polls for jobs until the edge is dropped.
+pub(crate) async fn run(state: Weak<AppState>) {
+    let mut swept = time::Instant::now();
+    loop {
+        time::sleep(POLL_INTERVAL).await;
+        let Some(state) = state.upgrade() else { return };
+        let Some(store) = state.ports.goods.clone() else { return };
+        let me = state.ports.map.me();
+        let mut jobs = unclaimed_jobs(&state, &store).await;
+        if !jobs.is_empty() && store.answers().await.is_err() {
+            jobs.clear();
+        }
+        for Job { auction, good, .. } in jobs {
+            let leader = state.ports.shards.leader(state.routes.shard_of(&auction));
+            let ours = should_claim(&good, me, store.is_shared(), leader, wall_ms());
+            if ours && good.stage == Stage::Gone {
+                purge(&state, &store, &auction, good.id).await;
+                continue;
+            }
+            let step = Step::Take {
+                id: good.id.clone(),
+                node: me.0,
+                for_ms: LEASE.as_millis() as u64,
+            };
+            if ours
+                && let Some(actor) = system_actor()
+                && matches!(command(&state, &auction, actor, step).await, Ok(Ok(_)))
+            {
+                tracing::info!(%auction, good = %good.id, tries = good.tries, "taking over a media job");
+                spawn_job(&state, auction, good.id, good.kind);
+            }
+        }
+        if swept.elapsed() >= SWEEP_INTERVAL {
+            swept = time::Instant::now();
+            if let Err(why) = sweep(&state, &store).await {
+                tracing::warn!(%why, "failed to sweep abandoned uploads");
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn any_node_claims_an_overdue_job() {
+        let free_since = 5_000;
+        let good = Good {
+            id: Id::parse("photo").unwrap(),
+            kind: Kind::Picture,
+            name: "a.png".into(),
+            stage: Stage::Waiting,
+            node: 3,
+            until_ms: free_since,
+            tries: 1,
+            done_ppm: 0,
+            said: String::new(),
+        };
+        // shared store | leader | unclaimed for (ms) | nodes that claim it
+        for (shared, leader, idle_ms, who) in [
+            (true, Some(2), 0, &[2][..]),
+            (true, Some(2), OVERDUE_MS, &[2]),
+            (true, Some(2), OVERDUE_MS + 1, &[1, 2, 3]),
+            (true, None, OVERDUE_MS, &[]),
+            (true, None, OVERDUE_MS + 1, &[1, 2, 3]),
+            (false, Some(2), 0, &[3]),
+            (false, Some(2), OVERDUE_MS + 1, &[3]),
+        ] {
+            let leader = leader.map(NodeId);
+            let claims = |node: &u64| should_claim(&good, NodeId(*node), shared, leader, free_since + idle_ms);
+            let response: Vec<u64> = [1, 2, 3].into_iter().filter(claims).collect();
+            assert_eq!(response, who, "shared: {shared}, {leader:?} leads, after {idle_ms} ms");
+        }
+    }
+}

@@ -1,0 +1,271 @@
+//! Order endpoints: pay, decline, offer to the next bidder, settle and refund.
+//!
+//! A payment is authorized with the provider before the order records it, under an idempotency key per offer. If the
+//! order then rejects the payment, or never learns of it, the authorization is released.
+
+use super::{
+    payments::{AuthorizeRequest, PaymentError},
+    settlement::{self, settle_payment},
+};
+use crate::{
+    auth::User,
+    edge::AppState,
+    http::{
+        AuctionPath, AuthUser, Json,
+        problem::{EdgeCode, Problem},
+    },
+    push,
+};
+use auction::{
+    AuctionId, Id, Reason,
+    order::{Ask, DUE_MS, Order, Stage, Step},
+};
+use axum::extract::State;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// An order, as its parties see it.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+#[schema(as = Order)]
+pub(crate) struct OrderBody {
+    auction: String,
+    seller: String,
+    /// The current or last buyer.
+    to: String,
+    /// In minor units.
+    amount: u64,
+    currency: String,
+    /// `open` (awaiting payment), `held` (paid, awaiting delivery), `settled` or `free` (no buyer).
+    stage: &'static str,
+    /// 1 for the winner, and one more for each second-chance offer.
+    offer: u32,
+    /// The payment deadline in Unix milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    due_ms: Option<u64>,
+    /// The number of bidders left for second-chance offers. Hidden from the buyer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<usize>,
+}
+
+impl OrderBody {
+    pub(crate) fn is_to(&self, who: &Id) -> bool {
+        self.to == who.as_str()
+    }
+
+    pub(crate) fn of(auction: &AuctionId, order: &Order, user: &User) -> OrderBody {
+        OrderBody {
+            auction: auction.into(),
+            seller: (&order.seller).into(),
+            to: (&order.to).into(),
+            amount: order.amount,
+            currency: order.currency.as_str().into(),
+            stage: order.stage.word(),
+            offer: order.offer,
+            due_ms: order.due_ms.filter(|_| order.stage == Stage::Open),
+            next: (user.id != order.to).then_some(order.next.len()),
+        }
+    }
+}
+
+/// Reads an order. Returns `not_sold` to users who are not a party to it.
+pub(crate) async fn read_order(state: &Arc<AppState>, auction: &AuctionId, user: &User) -> Result<Arc<Order>, Problem> {
+    let order = order_command(state, auction, None).await?;
+    if order.concerns(&user.actor()) {
+        Ok(order)
+    } else {
+        Err(Problem::edge(EdgeCode::NotSold))
+    }
+}
+
+async fn order_command(
+    state: &Arc<AppState>,
+    auction: &AuctionId,
+    command: Option<Ask>,
+) -> Result<Arc<Order>, Problem> {
+    settlement::order_command(state, auction, command)
+        .await?
+        .map_err(|reason| match reason {
+            Reason::NotFound => Problem::edge(EdgeCode::NotSold),
+            reason => Problem::reason(reason),
+        })
+}
+
+/// Get an auction's order. For its buyer, its seller and operators.
+#[utoipa::path(get, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)),
+    responses((status = 200, body = OrderBody), (status = 401, body = Problem), (status = 404, body = Problem)))]
+pub(crate) async fn order(
+    State(state): State<Arc<AppState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+) -> Result<axum::Json<OrderBody>, Problem> {
+    let order = read_order(&state, &auction, &user).await?;
+    Ok(axum::Json(OrderBody::of(&auction, &order, &user)))
+}
+
+/// An action on an order.
+#[derive(Deserialize, ToSchema)]
+#[serde(tag = "step", rename_all = "snake_case", deny_unknown_fields)]
+#[schema(as = OrderStep)]
+pub(crate) enum OrderActionRequest {
+    /// The buyer pays. The amount is held until the seller delivers.
+    Pay {
+        /// The payment method, as the provider's page names it.
+        #[serde(default)]
+        method: String,
+    },
+    /// The buyer declines the purchase.
+    Decline {},
+    /// The seller sets a payment deadline, after which the item may be offered to the next bidder.
+    Due {
+        #[schema(minimum = 1, maximum = 720)]
+        hours: u32,
+    },
+    /// The seller offers the item to the next bidder, at that bidder's highest bid.
+    Offer {},
+    /// The seller ends an overdue offer, which can then no longer be paid.
+    End {},
+    /// The seller has delivered, and the payment is paid out.
+    Settle {},
+    /// The seller cannot deliver, and the payment is refunded.
+    Release {},
+}
+
+/// Advance an order: pay, decline, offer, settle or refund.
+#[utoipa::path(post, path = "/api/v1/auctions/{id}/order", params(("id" = String, Path)), request_body = OrderActionRequest,
+    responses((status = 200, body = OrderBody), (status = 401, body = Problem), (status = 402, body = Problem),
+        (status = 403, body = Problem), (status = 404, body = Problem), (status = 409, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn advance(
+    State(state): State<Arc<AppState>>,
+    AuctionPath(auction): AuctionPath,
+    AuthUser(user): AuthUser,
+    Json(request): Json<OrderActionRequest>,
+) -> Result<axum::Json<OrderBody>, Problem> {
+    state.limit_command(&user)?;
+    let before = read_order(&state, &auction, &user).await?;
+    if matches!(request, OrderActionRequest::Pay { .. }) && is_paid(&before, &user) {
+        return Ok(axum::Json(OrderBody::of(&auction, &before, &user)));
+    }
+    let command = |step: &Step| Ask {
+        auction: auction.clone(),
+        actor: user.actor(),
+        // The leader sets the time.
+        now_ms: 0,
+        step: step.clone(),
+    };
+    let step = match &request {
+        OrderActionRequest::Pay { method } => authorize_payment(&state, &auction, &user, &before, method).await?,
+        OrderActionRequest::Decline {} => Step::Decline,
+        OrderActionRequest::Due { hours } => Step::Due {
+            for_ms: u64::from(*hours) * DUE_MS.start(),
+        },
+        OrderActionRequest::Offer {} if before.next.is_empty() => {
+            return Err(Problem::reason(Reason::WrongPhase).with_detail("there is no next bidder"));
+        }
+        OrderActionRequest::Offer {} => {
+            // Refund the previous buyer before the next one can pay.
+            let ended = order_command(&state, &auction, Some(command(&Step::End))).await?;
+            settle_payment(&state, &auction, &ended)
+                .await
+                .map_err(payment_problem)?;
+            Step::Offer
+        }
+        OrderActionRequest::End {} => Step::End,
+        OrderActionRequest::Settle {} => Step::Settle,
+        OrderActionRequest::Release {} => Step::Release,
+    };
+    let order = match order_command(&state, &auction, Some(command(&step))).await {
+        Err(problem) if problem.status == 409 || problem.status == 403 => {
+            let Some(now) = already_applied(&state, &auction, &user, &before, &step).await? else {
+                return Err(problem);
+            };
+            now
+        }
+        result => result?,
+    };
+    match step {
+        Step::Offer => push::offered(&state, &auction, &order),
+        _ => settle_payment(&state, &auction, &order)
+            .await
+            .map_err(payment_problem)?,
+    }
+    Ok(axum::Json(OrderBody::of(&auction, &order, &user)))
+}
+
+/// After a rejection, returns the order if the same step had already succeeded (a double click or a lost response).
+/// Otherwise releases the authorization that was made for it.
+async fn already_applied(
+    state: &Arc<AppState>,
+    auction: &AuctionId,
+    user: &User,
+    before: &Order,
+    step: &Step,
+) -> Result<Option<Arc<Order>>, Problem> {
+    let now = match read_order(state, auction, user).await {
+        Err(problem) if problem.status == 404 => None,
+        // Do not release anything while the order's state is unknown.
+        now => Some(now?),
+    };
+    let is_done = |now: &Order| match step {
+        Step::Pay { .. } => is_paid(now, user),
+        Step::Offer => now.stage == Stage::Open && now.offer == before.offer + 1,
+        _ => false,
+    };
+    let now = now.filter(|now| is_done(now));
+    if let (Step::Pay { hold, .. }, None) = (step, &now)
+        && let Err(why) = state.ports.payments.release(hold).await
+    {
+        tracing::error!(%auction, %why, "failed to release an unused payment authorization");
+    }
+    Ok(now)
+}
+
+/// Whether this buyer has already paid.
+fn is_paid(order: &Order, user: &User) -> bool {
+    order.stage == Stage::Held && order.to == user.id
+}
+
+/// Authorizes the payment with the provider.
+async fn authorize_payment(
+    state: &Arc<AppState>,
+    auction: &AuctionId,
+    user: &User,
+    order: &Order,
+    method: &str,
+) -> Result<Step, Problem> {
+    if order.stage != Stage::Open {
+        return Err(Problem::reason(Reason::WrongPhase));
+    }
+    if order.to != user.id {
+        return Err(Problem::reason(Reason::Auth));
+    }
+    let key = settlement::key(auction, order);
+    let authorization = AuthorizeRequest {
+        auction,
+        buyer: &user.id,
+        amount: order.amount,
+        currency: order.currency,
+        key: &key,
+        method,
+    };
+    let hold = state
+        .ports
+        .payments
+        .hold(&authorization)
+        .await
+        .map_err(payment_problem)?;
+    Ok(Step::Pay {
+        offer: order.offer,
+        hold,
+    })
+}
+
+fn payment_problem(why: PaymentError) -> Problem {
+    match why {
+        PaymentError::Declined => Problem::edge(EdgeCode::Declined),
+        PaymentError::Unavailable => Problem {
+            retry_after_s: Some(1),
+            ..Problem::edge(EdgeCode::Unavailable)
+        },
+    }
+}

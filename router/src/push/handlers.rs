@@ -1,0 +1,92 @@
+//! Endpoints that manage a browser's Web Push subscription.
+
+use crate::{
+    accounts::profile,
+    auth::login,
+    edge::AppState,
+    http::{
+        AuthUser, Json,
+        problem::{EdgeCode, Problem},
+    },
+};
+use auction::{
+    Reason,
+    people::{Push, Wish},
+};
+use axum::{extract::State, http::StatusCode};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// The cluster's VAPID public key.
+#[derive(Serialize, ToSchema)]
+#[schema(as = PushKey)]
+pub(crate) struct KeyBody {
+    /// An `applicationServerKey`: an uncompressed point in base64url.
+    key: String,
+}
+
+/// Get the key for push subscriptions. Returns 404 if push is disabled.
+#[utoipa::path(get, path = "/api/v1/push", operation_id = "push_key",
+    responses((status = 200, body = KeyBody), (status = 404, body = Problem)))]
+pub(crate) async fn key(State(state): State<Arc<AppState>>) -> Result<axum::Json<KeyBody>, Problem> {
+    let key = state
+        .push_sender
+        .key()
+        .ok_or_else(|| Problem::edge(EdgeCode::NoSuchPath))?;
+    Ok(axum::Json(KeyBody { key }))
+}
+
+/// A browser's `PushSubscription`.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = PushSubscription)]
+pub(crate) struct Subscription {
+    /// The push service URL.
+    endpoint: String,
+    /// The browser's public key, in base64url.
+    p256dh: String,
+    /// The authentication secret, in base64url.
+    auth: String,
+    /// The key from `GET /api/v1/push` that the subscription was created with.
+    server_key: String,
+}
+
+/// The push subscription of one session.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = PushWish)]
+pub(crate) struct SubscribeRequest {
+    /// The session's refresh token, which identifies the browser. It is not consumed.
+    key: String,
+    /// `null` unsubscribes.
+    to: Option<Subscription>,
+}
+
+/// Subscribe this session to push notifications about the caller's auctions, until it logs out.
+#[utoipa::path(put, path = "/api/v1/me/push", operation_id = "push", request_body = SubscribeRequest,
+    responses((status = 204), (status = 401, body = Problem), (status = 403, body = Problem),
+        (status = 404, body = Problem), (status = 422, body = Problem)))]
+pub(crate) async fn subscribe(
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
+    Json(request): Json<SubscribeRequest>,
+) -> Result<StatusCode, Problem> {
+    let refresh_token = login::handlers::parse_refresh_token(&state, &request.key)?;
+    if refresh_token.person != user.id {
+        return Err(Problem::edge(EdgeCode::SessionEnded));
+    }
+    let to = request.to.map(|to| Push {
+        endpoint: to.endpoint,
+        key: to.p256dh,
+        auth: to.auth,
+        ours: to.server_key,
+    });
+    if to.as_ref().is_some_and(|to| !state.push_sender.accepts(to)) {
+        let why = "to: must be a subscription with this cluster's key at an allowed push service";
+        return Err(Problem::reason(Reason::Invalid).with_detail(why));
+    }
+    let session = refresh_token.session;
+    profile::own_account_command(&state, &user, Wish::Push { session, to }).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,178 @@
+//! Decides which notification a change between two polls triggers. Mirrors the per-event rules in `notices.ts`.
+
+use auction::{AuctionView, Id, Outcome, Phase, people::Ties};
+
+/// How long before its start an auction is announced.
+const SOON_MS: u64 = 5 * 60_000;
+
+/// The kind of a notification.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum NotificationKind {
+    Outbid,
+    Soon,
+    Begun,
+    Won,
+    /// A second-chance offer. Sent by the order handler, not by polling.
+    Offered,
+}
+
+impl NotificationKind {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            NotificationKind::Outbid => "outbid",
+            NotificationKind::Soon => "soon",
+            NotificationKind::Begun => "begun",
+            NotificationKind::Won => "won",
+            NotificationKind::Offered => "offered",
+        }
+    }
+}
+
+/// An auction's state at one poll.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct PollState {
+    pub(super) seq: u64,
+    pub(super) leader: Option<Id>,
+    phase: Phase,
+    is_soon: bool,
+}
+
+impl PollState {
+    pub(super) fn of(view: &AuctionView, now: u64) -> PollState {
+        PollState {
+            seq: view.seq,
+            leader: view.leader.clone(),
+            phase: view.phase,
+            is_soon: view.phase == Phase::Scheduled && wait(view, now) == 0,
+        }
+    }
+
+    /// The baseline for the first poll: unchanged, except that an imminent start is still announced.
+    pub(super) fn at_first(&self) -> PollState {
+        PollState {
+            is_soon: false,
+            ..self.clone()
+        }
+    }
+
+    fn is_closed(&self) -> bool {
+        matches!(self.phase, Phase::Closed(_))
+    }
+
+    fn has_begun(&self) -> bool {
+        !matches!(self.phase, Phase::Draft | Phase::Scheduled)
+    }
+}
+
+/// Milliseconds until the auction should be announced, or `u64::MAX` without a start time.
+pub(super) fn wait(view: &AuctionView, now: u64) -> u64 {
+    view.start_wall_ms
+        .map_or(u64::MAX, |start| start.saturating_sub(SOON_MS).saturating_sub(now))
+}
+
+/// The notification for `who`, if any. `led` lists the leading bidders since the previous poll, including the one at
+/// that poll.
+pub(super) fn notification_for(
+    (before, now): (&PollState, &PollState),
+    led: &[Id],
+    (who, ties): (&Id, Ties),
+    seller: &Id,
+) -> Option<NotificationKind> {
+    if before.is_closed() || ties == Ties::default() {
+        return None;
+    }
+    let leads = now.leader.as_ref() == Some(who);
+    if now.phase == Phase::Closed(Outcome::Sold) && leads {
+        return Some(NotificationKind::Won);
+    }
+    if !leads && now.leader.is_some() && led.contains(who) {
+        return Some(NotificationKind::Outbid);
+    }
+    if now.is_closed() || who == seller {
+        return None;
+    }
+    if now.has_begun() && !before.has_begun() {
+        return Some(NotificationKind::Begun);
+    }
+    (now.is_soon && !before.is_soon).then_some(NotificationKind::Soon)
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    fn polled(phase: Phase, leader: &str, is_soon: bool) -> PollState {
+        PollState {
+            seq: 0,
+            leader: Id::parse(leader),
+            phase,
+            is_soon,
+        }
+    }
+
+    /// Checks the notification for ann, who watches and bids, in an auction that bob sells.
+    #[track_caller]
+    fn check(before: &PollState, now: &PollState, led: &[&str], expected: Option<NotificationKind>) {
+        let id = |text: &str| Id::parse(text).unwrap();
+        let led: Vec<Id> = led.iter().map(|who| id(who)).collect();
+        let kind = notification_for((before, now), &led, (&id("ann"), Ties(3)), &id("bob"));
+        assert_eq!(kind, expected, "{before:?} {now:?} {led:?}");
+        assert_eq!(
+            notification_for((before, now), &[], (&id("bob"), Ties::SELLS), &id("bob")),
+            None
+        );
+    }
+
+    #[test]
+    fn each_change_notifies_the_affected_user_once() {
+        let (scheduled, near) = (polled(Phase::Scheduled, "", false), polled(Phase::Scheduled, "", true));
+        let live = |leader| polled(Phase::Live, leader, false);
+        let closed = |outcome, leader| polled(Phase::Closed(outcome), leader, false);
+        check(&scheduled, &near, &[], Some(NotificationKind::Soon));
+        check(&near.at_first(), &near, &[], Some(NotificationKind::Soon));
+        check(&near, &near, &[], None);
+        // The first poll notices a user who was outbid before it.
+        check(
+            &live("eve").at_first(),
+            &live("eve"),
+            &["ann", "eve"],
+            Some(NotificationKind::Outbid),
+        );
+        check(&near, &live(""), &[], Some(NotificationKind::Begun));
+        check(&live(""), &live("eve"), &["eve"], None);
+        check(
+            &live("ann"),
+            &live("eve"),
+            &["ann", "eve"],
+            Some(NotificationKind::Outbid),
+        );
+        // Took and lost the lead between two polls, and the reverse.
+        check(
+            &live("eve"),
+            &live("kim"),
+            &["eve", "ann", "kim"],
+            Some(NotificationKind::Outbid),
+        );
+        check(&live("ann"), &live("ann"), &["ann", "eve", "ann"], None);
+        check(
+            &live("ann"),
+            &closed(Outcome::Sold, "ann"),
+            &["ann"],
+            Some(NotificationKind::Won),
+        );
+        check(
+            &live("ann"),
+            &closed(Outcome::Sold, "eve"),
+            &["ann", "eve"],
+            Some(NotificationKind::Outbid),
+        );
+        check(&live("ann"), &closed(Outcome::Unsold, "ann"), &["ann"], None);
+        check(
+            &closed(Outcome::Sold, "ann"),
+            &closed(Outcome::Sold, "ann"),
+            &["ann"],
+            None,
+        );
+    }
+}

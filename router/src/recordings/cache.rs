@@ -1,0 +1,166 @@
+//! Loads an auction's events and recording manifests, and caches them briefly for concurrent viewers.
+
+use super::{Clip, Recording, RecordingStatus, Segment, Timeline};
+use crate::{
+    auth::{User, wall_ms},
+    edge::AppState,
+    http::problem::{EdgeCode, Problem},
+    ports::{Freshness, PortError},
+};
+use auction::{AuctionId, AuctionView, Event, Phase, Rights};
+use parking_lot::Mutex;
+use std::{
+    collections::HashMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio::sync::Semaphore;
+
+const CAPACITY: usize = 64;
+/// TTL while the auction or a recording is live, and afterwards.
+const LIVE_TTL: Duration = Duration::from_secs(1);
+const FINAL_TTL: Duration = Duration::from_secs(30);
+const MAX_CONCURRENT_LOADS: usize = 8;
+/// Latest events loaded. They include the close, the final bids and recent clock stalls.
+const TAIL: usize = 200;
+
+/// An auction with its timeline and recordings.
+pub(crate) struct AuctionRecordings {
+    pub(crate) view: AuctionView,
+    timeline: Timeline,
+    /// The latest events.
+    pub(crate) tail: Vec<Arc<Event>>,
+    pub(crate) recordings: Vec<Recording>,
+}
+
+pub(crate) struct RecordingCache {
+    loaded: Mutex<HashMap<AuctionId, (Instant, Arc<AuctionRecordings>)>>,
+    permits: Semaphore,
+}
+
+impl Default for RecordingCache {
+    fn default() -> RecordingCache {
+        RecordingCache {
+            loaded: Mutex::default(),
+            permits: Semaphore::new(MAX_CONCURRENT_LOADS),
+        }
+    }
+}
+
+impl RecordingCache {
+    fn get(&self, auction: &AuctionId, at_least: u64) -> Option<Arc<AuctionRecordings>> {
+        let mut all = self.loaded.lock();
+        let fresh = |(at, loaded): &(Instant, Arc<AuctionRecordings>)| {
+            let is_final = matches!(loaded.view.phase, Phase::Closed(_))
+                && loaded
+                    .recordings
+                    .iter()
+                    .all(|recording| recording.status(now_us()) != RecordingStatus::Live);
+            at.elapsed() < if is_final { FINAL_TTL } else { LIVE_TTL }
+        };
+        all.retain(|_, entry| fresh(entry));
+        let (_, loaded) = all.get(auction)?;
+        (loaded.view.seq >= at_least).then(|| loaded.clone())
+    }
+
+    fn insert(&self, auction: &AuctionId, loaded: &Arc<AuctionRecordings>) {
+        let mut all = self.loaded.lock();
+        if all.len() >= CAPACITY {
+            let oldest = all.iter().min_by_key(|(_, (at, _))| *at).map(|(id, _)| id.clone());
+            oldest.and_then(|id| all.remove(&id));
+        }
+        all.insert(auction.clone(), (Instant::now(), loaded.clone()));
+    }
+}
+
+pub(crate) fn now_us() -> u64 {
+    wall_ms().saturating_mul(1_000)
+}
+
+/// Loads an auction's recordings, at auction version `at_least` or later.
+pub(crate) async fn load(
+    state: &AppState,
+    auction: &AuctionId,
+    at_least: u64,
+) -> Result<Arc<AuctionRecordings>, Problem> {
+    let cache = &state.recording_cache;
+    if let Some(loaded) = cache.get(auction, at_least) {
+        return Ok(loaded);
+    }
+    // Wait for a requested version before taking a permit, so that a bogus version blocks only its own request.
+    // Players, which come in large numbers, request none.
+    let at_least = match at_least {
+        0 => 0,
+        named => state
+            .routes
+            .read(auction, Freshness::AtLeast(named))
+            .await?
+            .seq
+            .min(named),
+    };
+    // The semaphore is never closed.
+    let _permit = cache.permits.acquire().await.ok();
+    if let Some(loaded) = cache.get(auction, at_least) {
+        return Ok(loaded);
+    }
+    let view = state.routes.read(auction, Freshness::AtLeast(at_least)).await?;
+    let first = state.routes.events(auction, 0, 1, view.seq.min(1)).await?;
+    let before = view.seq.saturating_sub(TAIL as u64);
+    let tail = state.routes.events(auction, before, TAIL, view.seq).await?;
+    let recordings = state.ports.recordings.of(auction).await.map_err(store_error)?;
+    let all = first.iter().chain(&tail).map(|event| &**event);
+    let loaded = Arc::new(AuctionRecordings {
+        timeline: Timeline::of(all),
+        view,
+        tail,
+        recordings,
+    });
+    cache.insert(auction, &loaded);
+    Ok(loaded)
+}
+
+pub(crate) fn store_error(error: PortError) -> Problem {
+    match error {
+        PortError::NotFound => Problem::edge(EdgeCode::NoRecording),
+        error => {
+            tracing::warn!(%error, "failed to read recordings");
+            Problem {
+                retry_after_s: Some(5),
+                ..Problem::edge(EdgeCode::Unavailable)
+            }
+        }
+    }
+}
+
+impl AuctionRecordings {
+    /// Whether the user is the seller or an operator, who see the whole recording.
+    pub(crate) fn is_own(&self, user: Option<&User>) -> bool {
+        user.is_some_and(|user| {
+            user.rights.has(Rights::OPERATOR)
+                || user.id == self.view.definition.seller && user.rights.has(Rights::SELLER)
+        })
+    }
+
+    pub(crate) fn visible_segments<'a>(&self, recording: &'a Recording, own: bool) -> Vec<&'a Segment> {
+        if own {
+            recording.pieces.iter().collect()
+        } else {
+            recording.public(&self.timeline)
+        }
+    }
+
+    /// A stream's recording and the segments that the caller may see. `no_recording` if there are none.
+    pub(crate) fn find(&self, stream: &str, own: bool) -> Result<(&Recording, Vec<&Segment>), Problem> {
+        let recording = self.recordings.iter().find(|recording| recording.stream == stream);
+        let visible = recording.map(|recording| (recording, self.visible_segments(recording, own)));
+        visible
+            .filter(|(_, segments)| !segments.is_empty())
+            .ok_or_else(|| Problem::edge(EdgeCode::NoRecording))
+    }
+
+    /// The clip of the close, if this node has the stream that was live then.
+    pub(crate) fn clip(&self) -> Option<(&Recording, Clip<'_>)> {
+        let mut newest_first = self.recordings.iter().rev();
+        newest_first.find_map(|recording| Some((recording, recording.clip(&self.timeline, now_us())?)))
+    }
+}

@@ -1,0 +1,561 @@
+//! Per-auction fan-out: one upstream feed serves any number of viewers on this edge.
+//!
+//! A [`Room`] follows an auction's events, clock and chat (`feed`), buffers the encoded frames (`event_buffer`) and
+//! wakes its viewers (`fanout`). Each viewer reads at its own pace through a [`Subscription`]. A new viewer resumes
+//! after an offset if all later events are available. Otherwise it starts from a snapshot, which is encoded once per
+//! version.
+//!
+//! Snapshots need no synchronization with the feed: the buffer holds the events after whichever version was read, and
+//! the viewer continues from there.
+//!
+//! Rooms hold no authoritative state and do no authorization. See [`crate::ws`] for that.
+
+mod event_buffer;
+mod fanout;
+mod feed;
+mod names;
+pub mod presence;
+
+use crate::{
+    dto::{AuctionBody, EventBody, ServerFrame},
+    edge::AppState,
+    http::problem::{EdgeCode, Problem},
+    metrics,
+    ports::{Freshness, ReactionCounts},
+    routing::RouteError,
+};
+use auction::{AuctionId, AuctionView, Id, Position};
+use axum::extract::ws::Utf8Bytes;
+use event_buffer::{ChatRing, EventBuffer, LatestFrame, RoomState};
+pub(crate) use event_buffer::{Cursor, ReadOutcome};
+use fanout::Fanout;
+use parking_lot::Mutex;
+use placement::ShardId;
+use presence::{HyperLogLog, PresenceReport, RemotePresence};
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
+    },
+    time::{Duration, Instant},
+};
+use tokio::{
+    sync::{Notify, mpsc, watch},
+    time,
+};
+use tokio_util::sync::CancellationToken;
+
+/// Events older than the buffer that a resume may fetch. Beyond this the viewer gets a snapshot.
+const RESUME_MAX: u64 = 200;
+/// How long a resume waits for this edge to reach the viewer's offset.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
+/// A cached view this recent also serves the next viewer, followed by the events since.
+const VIEW_TTL: Duration = Duration::from_millis(50);
+
+/// New viewers buffered for the next Redis sync.
+const MAX_NEW_VIEWERS: usize = 10_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum RoomStatus {
+    Opening,
+    Open,
+    /// The room could not be opened, or was closed as idle.
+    Gone(RouteError),
+}
+
+/// The latest known view of the auction.
+struct CachedView {
+    view: AuctionView,
+    at: Instant,
+    /// Its snapshot frame, once encoded.
+    snap: Option<Utf8Bytes>,
+}
+
+/// A viewer's starting point.
+pub(crate) struct StartPoint {
+    pub(crate) cursor: Cursor,
+    /// Sent first and never dropped.
+    pub(crate) frames: Vec<Utf8Bytes>,
+}
+
+/// One auction's feed and viewers on this edge.
+pub(crate) struct Room {
+    pub(crate) id: AuctionId,
+    pub(crate) shard: ShardId,
+    state: Arc<AppState>,
+    status: watch::Sender<RoomStatus>,
+    buffers: Mutex<RoomState>,
+    cached_view: Mutex<Option<CachedView>>,
+    /// Serializes snapshot reads, so that concurrent viewers share one result.
+    snapshot_lock: tokio::sync::Mutex<()>,
+    /// The latest buffered seq.
+    head: watch::Sender<u64>,
+    fanout: Fanout,
+    /// Number of [`RoomGuard`]s. The room closes some time after it reaches zero.
+    guards: AtomicUsize,
+    /// The highest seq seen in a verdict or at the leader. A feed that stays below it is stuck.
+    expected: AtomicU64,
+    /// The deadline last sent to viewers in shard milliseconds, or 0.
+    deadline: AtomicU64,
+    /// The auction is live or paused, so viewers get clock frames.
+    live: AtomicBool,
+    stop: CancellationToken,
+    encoded: AtomicU64,
+    /// Viewers on other edges.
+    remote_viewers: AtomicU64,
+    /// Estimated unique viewers on all edges, or 0 if unknown.
+    came: AtomicU64,
+    /// The sketch behind that estimate.
+    sketch: Mutex<HyperLogLog>,
+    /// The leader's latest answer. No event carries it.
+    reserve_met: Mutex<Option<bool>>,
+    /// Hashes of the viewers that arrived since the last Redis sync.
+    new_viewers: Mutex<Vec<u64>>,
+    /// Reactions since the last report to the leader.
+    reactions: [AtomicU64; 4],
+    /// Queue of users whose names need a lookup.
+    name_lookups: mpsc::Sender<Id>,
+}
+
+impl Room {
+    fn new(state: Arc<AppState>, id: AuctionId, name_lookups: mpsc::Sender<Id>) -> Room {
+        let options = &state.options;
+        let buffers = RoomState {
+            events: EventBuffer::new(options.room_ring),
+            latest: None,
+            changed: LatestFrame::default(),
+            clock: LatestFrame::default(),
+            counts: LatestFrame::default(),
+            names: LatestFrame::default(),
+            house: LatestFrame::default(),
+            felt: LatestFrame::default(),
+            chat: ChatRing::new(options.chat_ring),
+        };
+        Room {
+            shard: state.routes.shard_of(&id),
+            id,
+            state,
+            status: watch::channel(RoomStatus::Opening).0,
+            buffers: Mutex::new(buffers),
+            cached_view: Mutex::new(None),
+            snapshot_lock: tokio::sync::Mutex::new(()),
+            head: watch::channel(0).0,
+            fanout: Fanout::default(),
+            guards: AtomicUsize::new(0),
+            expected: AtomicU64::new(0),
+            deadline: AtomicU64::new(0),
+            live: AtomicBool::new(false),
+            stop: CancellationToken::new(),
+            encoded: AtomicU64::new(0),
+            remote_viewers: AtomicU64::new(0),
+            came: AtomicU64::new(0),
+            sketch: Mutex::default(),
+            reserve_met: Mutex::default(),
+            new_viewers: Mutex::default(),
+            reactions: Default::default(),
+            name_lookups,
+        }
+    }
+
+    /// Encodes a frame that all viewers share, and counts it.
+    fn encode(&self, frame: &ServerFrame<'_>) -> Utf8Bytes {
+        self.encoded.fetch_add(1, Ordering::Relaxed);
+        metrics::encoded();
+        encode(frame)
+    }
+
+    pub(crate) fn add_reaction(&self, kind: usize) {
+        if let Some(count) = self.reactions.get(kind) {
+            count.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Takes the unreported reactions, if any.
+    fn take_reactions(&self) -> Option<ReactionCounts> {
+        let reactions = std::array::from_fn(|kind| self.reactions[kind].swap(0, Ordering::Relaxed));
+        (reactions != ReactionCounts::default()).then_some(reactions)
+    }
+
+    /// Number of viewers on this edge.
+    pub(crate) fn viewers(&self) -> usize {
+        self.fanout.len()
+    }
+
+    /// Sets the counts from other edges. The local estimate is a lower bound, because the shared one may have been
+    /// reset.
+    pub(crate) fn set_remote_counts(&self, viewers: u64, came: u64) {
+        let known = self.sketch.lock().estimate();
+        self.remote_viewers.store(viewers, Ordering::Relaxed);
+        self.came.store(came.max(known), Ordering::Relaxed);
+    }
+
+    /// This edge's presence report for the leader.
+    fn presence_report(&self, reactions: ReactionCounts) -> PresenceReport {
+        PresenceReport {
+            edge: self.state.ports.map.me(),
+            felt: reactions,
+            viewers: self.viewers() as u64,
+            came: self.sketch.lock().clone(),
+        }
+    }
+
+    /// Merges the leader's response to a presence report.
+    fn merge_presence(&self, others: &RemotePresence) {
+        self.sketch.lock().merge(&others.came);
+        self.set_remote_counts(others.viewers, 0);
+    }
+
+    /// Counts a viewer, given as a hash, towards the unique viewers.
+    pub(crate) fn add_viewer(&self, who: u64) {
+        self.sketch.lock().add(who);
+        let mut new_viewers = self.new_viewers.lock();
+        if self.state.redis.is_configured() && new_viewers.len() < MAX_NEW_VIEWERS {
+            new_viewers.push(who);
+        }
+    }
+
+    /// Takes the viewers that arrived since the last call.
+    pub(crate) fn take_new_viewers(&self) -> Vec<u64> {
+        std::mem::take(&mut *self.new_viewers.lock())
+    }
+
+    /// Notes that version `seq` exists, so the feed should reach it soon.
+    pub(crate) fn expect(&self, seq: u64) {
+        self.expected.fetch_max(seq, Ordering::Relaxed);
+    }
+
+    /// The cached view, if the auction may still be private. The view may predate the opening. The auction is known to
+    /// be public if it is live or has more events than a cancellation.
+    pub(crate) fn private_view(&self) -> Option<AuctionView> {
+        let cached = self.cached_view.lock();
+        let view = &cached.as_ref()?.view;
+        let quiet = *self.head.borrow() <= 1 && !self.live.load(Ordering::Relaxed);
+        (view.is_private() && quiet).then(|| view.clone())
+    }
+
+    /// Caches a view unless a newer one is cached.
+    pub(crate) fn cache_view(&self, view: AuctionView) {
+        let mut cached = self.cached_view.lock();
+        let newer = cached
+            .as_ref()
+            .is_none_or(|old| (view.seq, view.version) >= (old.view.seq, old.view.version));
+        if newer {
+            *cached = Some(CachedView {
+                view,
+                at: Instant::now(),
+                snap: None,
+            });
+        }
+    }
+
+    /// Resumes after `from` if possible. Otherwise starts from a snapshot that is no older than `from`.
+    pub(crate) async fn start(&self, from: Option<Position>) -> Result<StartPoint, Problem> {
+        let mut at_least = 0;
+        if let Some(from) = from {
+            if let Some(start) = self.resume(from).await {
+                return Ok(start);
+            }
+            // An offset from another epoch is meaningless.
+            at_least = if self.buffers.lock().events.epoch == from.epoch {
+                from.offset
+            } else {
+                0
+            };
+        }
+        self.snapshot(at_least).await
+    }
+
+    /// Resumes with all events after `from`, or returns `None`.
+    async fn resume(&self, from: Position) -> Option<StartPoint> {
+        // Changes before the first event have no sequence number, so offset 0 cannot be resumed.
+        if from.offset == 0 || self.buffers.lock().events.epoch != from.epoch {
+            return None;
+        }
+        let mut head = self.head.subscribe();
+        let caught_up = head.wait_for(|h| *h >= from.offset);
+        time::timeout(CATCH_UP_TIMEOUT, caught_up).await.ok()?.ok()?;
+        let base = self.buffers.lock().events.base();
+        let resumed = ServerFrame::Resumed {
+            a: self.id.as_str(),
+            epoch: from.epoch,
+            offset: from.offset,
+        };
+        let mut frames = vec![encode(&resumed)];
+        let mut seq = from.offset;
+        if base > seq {
+            let events = self.fetch_events(seq, base - seq).await?;
+            frames.extend(events.iter().map(|e| {
+                self.encode(&ServerFrame::Event {
+                    a: self.id.as_str(),
+                    event: (&**e).into(),
+                })
+            }));
+            seq = base;
+        }
+        let buffers = self.buffers.lock();
+        (buffers.events.epoch == from.epoch).then(|| StartPoint {
+            cursor: buffers.cursor(seq),
+            frames,
+        })
+    }
+
+    /// Fetches exactly the `n` events after `seq` from a replica.
+    async fn fetch_events(&self, seq: u64, n: u64) -> Option<Vec<Arc<auction::Event>>> {
+        if n > RESUME_MAX {
+            return None;
+        }
+        let shards = &self.state.ports.shards;
+        let request = |node| shards.events(node, self.shard, &self.id, seq, n as usize);
+        let events = self.state.routes.nearest(self.shard, request).await.ok()?;
+        let complete = events.len() as u64 == n && events.iter().zip(seq + 1..).all(|(e, s)| e.seq == s);
+        complete.then_some(events)
+    }
+
+    /// A snapshot at version `at_least` or later, with the cursor that follows it.
+    pub(crate) async fn snapshot(&self, at_least: u64) -> Result<StartPoint, Problem> {
+        let _lock = self.snapshot_lock.lock().await;
+        let (last, base) = {
+            let buffers = self.buffers.lock();
+            (buffers.events.last, buffers.events.base())
+        };
+        let known = self.cached_view.lock().as_ref().map(|v| (v.view.seq, v.at.elapsed()));
+        // A view from before the opening has seq 0 and is unusable once there are events.
+        let usable = known.is_some_and(|(seq, age)| {
+            seq >= at_least
+                && (seq == last || (seq > 0 && seq >= base && age < VIEW_TTL && last - seq.min(last) < RESUME_MAX))
+        });
+        if !usable {
+            // The client may have made up a version that this node has not seen. Ask the leader instead of waiting for
+            // a replica.
+            let fresh = if at_least > last {
+                Freshness::Linear
+            } else {
+                Freshness::AtLeast(last)
+            };
+            match self.state.routes.read(&self.id, fresh).await {
+                Ok(view) => self.cache_view(view),
+                // An older view will do if the buffer still has all events since.
+                Err(why) if known.is_none_or(|(seq, _)| seq < base.max(at_least)) => return Err(why.into()),
+                Err(_) => {}
+            }
+        }
+        self.encode_snapshot()
+            .ok_or_else(|| Problem::edge(EdgeCode::Unavailable))
+    }
+
+    /// The snapshot of the cached view, encoded once.
+    fn encode_snapshot(&self) -> Option<StartPoint> {
+        let mut cached = self.cached_view.lock();
+        let cached = cached.as_mut()?;
+        let buffers = self.buffers.lock();
+        let seq = cached.view.seq;
+        let frame = cached.snap.get_or_insert_with(|| {
+            let now = self.state.ports.shards.clock(self.shard).map(|c| c.now);
+            self.encode(&ServerFrame::Snap {
+                a: self.id.as_str(),
+                epoch: buffers.events.epoch,
+                offset: seq,
+                auction: AuctionBody::of(&cached.view, self.shard.0, now),
+                recent: buffers
+                    .events
+                    .recent(seq, self.state.options.recent_max)
+                    .map(EventBody::from)
+                    .collect(),
+            })
+        });
+        Some(StartPoint {
+            cursor: buffers.cursor(seq),
+            frames: vec![frame.clone()],
+        })
+    }
+}
+
+/// Serializes a frame, which cannot fail for these types.
+pub(crate) fn encode(frame: &ServerFrame<'_>) -> Utf8Bytes {
+    serde_json::to_string(frame).unwrap_or_else(|_| "{}".into()).into()
+}
+
+/// Keeps a room open.
+pub(crate) struct RoomGuard(Arc<Room>);
+
+impl RoomGuard {
+    pub(crate) fn room(&self) -> &Arc<Room> {
+        &self.0
+    }
+
+    /// Subscribes a viewer, whose `wake` is notified of every update. `who` is the viewer's hash.
+    pub(crate) fn subscribe(self, wake: Arc<Notify>, cursor: Cursor, who: u64) -> Subscription {
+        self.0.add_viewer(who);
+        Subscription {
+            number: self.0.fanout.register(wake),
+            guard: self,
+            cursor,
+        }
+    }
+}
+
+impl Drop for RoomGuard {
+    fn drop(&mut self) {
+        self.0.guards.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// A viewer's subscription to a room.
+pub(crate) struct Subscription {
+    guard: RoomGuard,
+    number: u64,
+    cursor: Cursor,
+}
+
+impl Subscription {
+    pub(crate) fn room(&self) -> &Arc<Room> {
+        &self.guard.0
+    }
+
+    /// Appends a bounded batch of unseen frames.
+    pub(crate) fn read(&mut self, lag_max: u64, out: &mut Vec<Utf8Bytes>) -> ReadOutcome {
+        self.guard.0.buffers.lock().read(&mut self.cursor, lag_max, out)
+    }
+
+    /// Like `read` but without events, for use while a snapshot is pending.
+    pub(crate) fn read_non_events(&mut self, out: &mut Vec<Utf8Bytes>) -> ReadOutcome {
+        let mut outcome = ReadOutcome::default();
+        self.guard
+            .0
+            .buffers
+            .lock()
+            .read_non_events(&mut self.cursor, &mut outcome, out);
+        outcome
+    }
+
+    /// Continues after a catch-up snapshot.
+    pub(crate) fn after_snapshot(&mut self, start: &StartPoint) {
+        self.cursor = self
+            .guard
+            .0
+            .buffers
+            .lock()
+            .after_snapshot(&self.cursor, start.cursor.seq);
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        self.guard.0.fanout.leave(self.number);
+    }
+}
+
+/// Statistics of one room.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RoomStats {
+    /// The auction.
+    pub auction: AuctionId,
+    /// Viewers at this edge.
+    pub viewers: usize,
+    /// The latest event's sequence number.
+    pub seq: u64,
+    /// Frames encoded since the room opened. Each is shared by all viewers.
+    pub encoded: u64,
+}
+
+/// All rooms of an edge.
+#[derive(Default)]
+pub(crate) struct Rooms {
+    rooms: Mutex<HashMap<AuctionId, Arc<Room>>>,
+}
+
+impl Rooms {
+    /// Returns a guard for the auction's room, opening the room if necessary.
+    pub(crate) async fn enter(&self, state: &Arc<AppState>, id: &AuctionId) -> Result<RoomGuard, Problem> {
+        let guard = self
+            .guard(state, id)
+            .ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
+        let mut status = guard.0.status.subscribe();
+        let opened = status.wait_for(|d| *d != RoomStatus::Opening);
+        let wait = Duration::from_millis(state.options.deadline_ms);
+        let status = match time::timeout(wait, opened).await {
+            Ok(Ok(status)) => *status,
+            Ok(Err(_)) | Err(_) => return Err(Problem::edge(EdgeCode::Unavailable)),
+        };
+        match status {
+            RoomStatus::Gone(why) => Err(why.into()),
+            RoomStatus::Open | RoomStatus::Opening => Ok(guard),
+        }
+    }
+
+    /// The room of an auction, if it is open.
+    pub(crate) fn get(&self, id: &AuctionId) -> Option<Arc<Room>> {
+        self.rooms.lock().get(id).cloned()
+    }
+
+    /// Rooms that have viewers here or, at the last count, on other edges.
+    pub(crate) fn watched(&self) -> Vec<Arc<Room>> {
+        let rooms = self.rooms.lock();
+        let watched = rooms
+            .values()
+            .filter(|room| room.viewers() > 0 || room.remote_viewers.load(Ordering::Relaxed) > 0);
+        watched.cloned().collect()
+    }
+
+    pub(crate) fn stats(&self) -> Vec<RoomStats> {
+        let rooms: Vec<Arc<Room>> = self.rooms.lock().values().cloned().collect();
+        let stats = |room: &Arc<Room>| RoomStats {
+            auction: room.id.clone(),
+            viewers: room.viewers(),
+            seq: *room.head.borrow(),
+            encoded: room.encoded.load(Ordering::Relaxed),
+        };
+        rooms.iter().map(stats).collect()
+    }
+
+    fn guard(&self, state: &Arc<AppState>, id: &AuctionId) -> Option<RoomGuard> {
+        let mut rooms = self.rooms.lock();
+        let room = match rooms.get(id) {
+            Some(room) => room.clone(),
+            None if rooms.len() >= state.options.rooms_max => return None,
+            None => {
+                let (name_lookups, lookup_queue) = mpsc::channel(names::QUEUE_CAPACITY);
+                let room = Arc::new(Room::new(state.clone(), id.clone(), name_lookups));
+                rooms.insert(id.clone(), room.clone());
+                metrics::rooms(rooms.len());
+                feed::open(&room, lookup_queue);
+                room
+            }
+        };
+        room.guards.fetch_add(1, Ordering::Relaxed);
+        Some(RoomGuard(room))
+    }
+
+    /// Closes a room if it has no guards. Holds the map's lock, so that no viewer can enter meanwhile.
+    fn close_idle(&self, room: &Arc<Room>) -> bool {
+        let mut rooms = self.rooms.lock();
+        let idle = room.guards.load(Ordering::Relaxed) == 0;
+        if idle {
+            self.forget(&mut rooms, room, RouteError::Unavailable);
+        }
+        idle
+    }
+
+    /// Closes a room regardless of its viewers, because the auction does not exist.
+    fn close(&self, room: &Arc<Room>, why: RouteError) {
+        let mut rooms = self.rooms.lock();
+        self.forget(&mut rooms, room, why);
+    }
+
+    fn forget(&self, rooms: &mut HashMap<AuctionId, Arc<Room>>, room: &Arc<Room>, why: RouteError) {
+        if rooms.get(&room.id).is_some_and(|r| Arc::ptr_eq(r, room)) {
+            rooms.remove(&room.id);
+        }
+        metrics::rooms(rooms.len());
+        room.status.send_replace(RoomStatus::Gone(why));
+        room.stop.cancel();
+    }
+
+    /// Closes all rooms at shutdown.
+    pub(crate) fn close_all(&self) {
+        for (_, room) in self.rooms.lock().drain() {
+            room.stop.cancel();
+        }
+    }
+}

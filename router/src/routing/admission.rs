@@ -1,0 +1,281 @@
+//! Credit-based admission control for bids, with fair queueing per auction.
+//!
+//! Bids are timestamped at the leader, so a backlog on the way there would delay the timestamps of every auction in the
+//! shard. Excess bids therefore queue on the edge, in one queue per auction, and only `credit` of them are in flight.
+//! The leader grants what the shard can process in `lane_ms`, divided among the edges.
+//!
+//! ```text
+//!   auction a (hot)   [||||||||||   <- full: `busy`, with a retry delay
+//!   auction b         [|           round robin
+//!   auction c         [||          -----------> [ in flight: credit ] --> leader --> verdict frees a permit
+//! ```
+//!
+//! **Queue space is shared dynamically**, as at the leader: a queue may hold as many bids as there is free space, and
+//! at least one. Each of k hot auctions gets 1/(k+1) of the space, and a quiet auction's bid waits for only one bid of
+//! each.
+//!
+//! **The retry delay grows with the rejection rate**, so that retries arrive at about `RETRIES_PER_S` however many
+//! bidders there are.
+//!
+//! Other commands bypass admission, so that a seller's pause never waits behind bids. A bid keeps its permit across
+//! retries.
+
+use crate::metrics;
+use auction::AuctionId;
+use parking_lot::Mutex;
+use placement::ShardId;
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio::sync::oneshot;
+
+/// Minimum credit, so that a slow shard still makes progress.
+const CREDIT_MIN: usize = 8;
+/// Target rate of retries per shard.
+const RETRIES_PER_S: f64 = 2_000.0;
+/// Bounds of the retry delay.
+const RETRY_MS: (f64, f64) = (40.0, 2_000.0);
+
+/// The bid was shed and was definitely not applied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Busy {
+    pub(crate) retry_after_ms: u32,
+}
+
+/// Admission control for all shards.
+#[derive(Default)]
+pub(crate) struct AdmissionControl {
+    gates: Mutex<HashMap<ShardId, Arc<ShardGate>>>,
+}
+
+impl AdmissionControl {
+    /// Waits for a permit to send a bid. `credit` is this edge's share of the leader's current grant.
+    pub(crate) async fn acquire(&self, shard: ShardId, auction: &AuctionId, credit: usize) -> Result<Permit, Busy> {
+        let gate = self.gates.lock().entry(shard).or_default().clone();
+        let waiter = {
+            let mut state = gate.state.lock();
+            state.credit = credit.max(CREDIT_MIN);
+            if state.waiting == 0 && state.in_flight < state.credit {
+                state.in_flight += 1;
+                drop(state);
+                metrics::admission_wait(Duration::ZERO);
+                return Ok(Permit(Some(gate)));
+            }
+            if !state.has_room(auction) {
+                return Err(state.reject(Instant::now()));
+            }
+            state.push(auction)
+        };
+        // The credit may have grown since the last dispatch.
+        gate.dispatch();
+        let since = Instant::now();
+        match waiter.await {
+            Ok(permit) => {
+                metrics::admission_wait(since.elapsed());
+                Ok(permit)
+            }
+            // Senders are never dropped unused. If one were, its bid would not have been applied.
+            Err(_) => Err(gate.state.lock().reject(Instant::now())),
+        }
+    }
+}
+
+/// Admission control for one shard.
+#[derive(Default)]
+struct ShardGate {
+    state: Mutex<GateState>,
+}
+
+#[derive(Default)]
+struct GateState {
+    credit: usize,
+    in_flight: usize,
+    waiting: usize,
+    queues: HashMap<AuctionId, VecDeque<oneshot::Sender<Permit>>>,
+    round_robin: VecDeque<AuctionId>,
+    /// Recent rejections, decaying exponentially with a time constant of one second.
+    rejections: f64,
+    rejected_at: Option<Instant>,
+}
+
+impl GateState {
+    /// Queue space equals the credit, so a bid waits for about two round trips at most.
+    fn has_room(&self, auction: &AuctionId) -> bool {
+        let free = self.credit.saturating_sub(self.waiting).max(1);
+        let depth = self.queues.get(auction).map_or(0, VecDeque::len);
+        // The second condition bounds the total when many auctions each use their guaranteed slot.
+        depth < free && self.waiting < self.credit * 2
+    }
+
+    fn push(&mut self, auction: &AuctionId) -> oneshot::Receiver<Permit> {
+        let (permit, waiter) = oneshot::channel();
+        let queue = self.queues.entry(auction.clone()).or_default();
+        if queue.is_empty() {
+            self.round_robin.push_back(auction.clone());
+        }
+        queue.push_back(permit);
+        self.waiting += 1;
+        waiter
+    }
+
+    /// The next waiter in round-robin order, if there is credit.
+    fn next(&mut self) -> Option<oneshot::Sender<Permit>> {
+        if self.in_flight >= self.credit {
+            return None;
+        }
+        let auction = self.round_robin.pop_front()?;
+        let queue = self.queues.get_mut(&auction)?;
+        let next = queue.pop_front();
+        if queue.is_empty() {
+            self.queues.remove(&auction);
+        } else {
+            self.round_robin.push_back(auction);
+        }
+        self.waiting -= usize::from(next.is_some());
+        self.in_flight += usize::from(next.is_some());
+        next
+    }
+
+    fn reject(&mut self, now: Instant) -> Busy {
+        let elapsed = self
+            .rejected_at
+            .map_or(Duration::ZERO, |at| now.saturating_duration_since(at));
+        self.rejections = self.rejections * (-elapsed.as_secs_f64()).exp() + 1.0;
+        self.rejected_at = Some(now);
+        let wait = (self.rejections / RETRIES_PER_S * 1e3).clamp(RETRY_MS.0, RETRY_MS.1);
+        Busy {
+            retry_after_ms: wait as u32,
+        }
+    }
+}
+
+impl ShardGate {
+    /// Hands out permits while there is credit. Sends outside the lock, because dropping a permit takes the lock.
+    fn dispatch(self: &Arc<ShardGate>) {
+        loop {
+            let Some(next) = self.state.lock().next() else { return };
+            // The waiter is gone. Release the permit here, because its `Drop` would recurse once per cancelled waiter.
+            if let Err(mut permit) = next.send(Permit(Some(self.clone()))) {
+                permit.0 = None;
+                self.state.lock().in_flight -= 1;
+            }
+        }
+    }
+}
+
+/// The right to have one bid in flight. Released on drop.
+pub(crate) struct Permit(Option<Arc<ShardGate>>);
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        if let Some(gate) = self.0.take() {
+            gate.state.lock().in_flight -= 1;
+            gate.dispatch();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, clippy::expect_used)]
+    use super::*;
+    use auction::Id;
+    use futures_util::FutureExt as _;
+
+    const SHARD: ShardId = ShardId(1);
+
+    fn id(name: &str) -> AuctionId {
+        Id::parse(name).unwrap()
+    }
+
+    type Acquiring<'a> = std::pin::Pin<Box<dyn Future<Output = Result<Permit, Busy>> + 'a>>;
+
+    /// Polls an acquisition once, and returns its result, if any, and the future.
+    fn poll_acquire<'a>(
+        gates: &'a AdmissionControl,
+        auction: &'a AuctionId,
+        credit: usize,
+    ) -> (Option<Result<Permit, Busy>>, Acquiring<'a>) {
+        let mut acquiring: Acquiring<'a> = Box::pin(gates.acquire(SHARD, auction, credit));
+        (acquiring.as_mut().now_or_never(), acquiring)
+    }
+
+    #[test]
+    fn in_flight_bids_are_limited_to_the_credit() {
+        let (gates, a) = (AdmissionControl::default(), id("a"));
+        let mut in_flight: Vec<Permit> = (0..10)
+            .map(|_| poll_acquire(&gates, &a, 10).0.unwrap().ok().unwrap())
+            .collect();
+        let (none, mut waiter) = poll_acquire(&gates, &a, 10);
+        assert!(none.is_none(), "the eleventh waits");
+        assert!(waiter.as_mut().now_or_never().is_none());
+        in_flight.pop();
+        assert!(waiter.as_mut().now_or_never().unwrap().is_ok(), "a permit was released");
+    }
+
+    #[test]
+    fn a_hot_auction_is_shed_without_starving_a_quiet_one() {
+        let (gates, hot, quiet) = (AdmissionControl::default(), id("hot"), id("quiet"));
+        let mut in_flight: Vec<Permit> = (0..10)
+            .map(|_| poll_acquire(&gates, &hot, 10).0.unwrap().ok().unwrap())
+            .collect();
+        let mut waiting = Vec::new();
+        let mut rejections = 0;
+        for _ in 0..100 {
+            match poll_acquire(&gates, &hot, 10) {
+                (None, waiter) => waiting.push(waiter),
+                (Some(Err(_)), _) => rejections += 1,
+                (Some(Ok(_)), _) => panic!("in-flight bids exceed the credit"),
+            }
+        }
+        assert_eq!(
+            (waiting.len(), rejections),
+            (5, 95),
+            "the hot auction gets half of the queue space"
+        );
+        let (none, mut newcomer) = poll_acquire(&gates, &quiet, 10);
+        assert!(none.is_none(), "the newcomer found room");
+        in_flight.truncate(8);
+        // Keep the permits, because dropping one admits the next waiter.
+        let second = newcomer.as_mut().now_or_never().unwrap();
+        assert!(second.is_ok(), "second, after one of the hot auction's five");
+        let out: Vec<_> = waiting.iter_mut().filter_map(|w| w.as_mut().now_or_never()).collect();
+        assert_eq!(out.len(), 1, "and no more than were given back");
+    }
+
+    #[test]
+    fn a_cancelled_waiter_passes_its_permit_on() {
+        let (gates, a) = (AdmissionControl::default(), id("a"));
+        let mut in_flight: Vec<Permit> = (0..8)
+            .map(|_| poll_acquire(&gates, &a, 8).0.unwrap().ok().unwrap())
+            .collect();
+        let (_, first) = poll_acquire(&gates, &a, 8);
+        let (_, mut second) = poll_acquire(&gates, &a, 8);
+        drop(first);
+        in_flight.pop();
+        assert!(second.as_mut().now_or_never().unwrap().is_ok());
+        drop(in_flight);
+        drop(second);
+        let gate = gates.gates.lock()[&SHARD].clone();
+        let state = gate.state.lock();
+        assert_eq!(
+            (state.in_flight, state.waiting, state.queues.len()),
+            (0, 0, 0),
+            "nothing leaks"
+        );
+    }
+
+    #[test]
+    fn the_retry_delay_grows_with_the_rejection_rate() {
+        let (mut state, now) = (GateState::default(), Instant::now());
+        let first = state.reject(now).retry_after_ms;
+        let crowd = (0..3_000).map(|_| state.reject(now).retry_after_ms).max().unwrap();
+        let storm = (0..100_000).map(|_| state.reject(now).retry_after_ms).max().unwrap();
+        assert_eq!((first, storm), (40, 2_000));
+        assert!((1_400..=1_600).contains(&crowd), "{crowd} ms for 3,000 in a second");
+        let later = state.reject(now + Duration::from_secs(20)).retry_after_ms;
+        assert_eq!(later, 40, "the rejection rate decays");
+    }
+}

@@ -1,0 +1,410 @@
+//! Auction search by title, seller, price and time, newest first, and the caller's bid history.
+//!
+//! Closed auctions come from the archive. For active ones the archive only supplies the id, and the shards supply the
+//! current state.
+
+use super::scatter_gather::ListReader;
+use crate::{
+    auctions::queries::{active_auctions, body, find_active, query},
+    dto::AuctionBody,
+    edge::{ActiveList, AppState},
+    http::{
+        AuthUser, Caller, Peer,
+        problem::{EdgeCode, Problem},
+    },
+    util::single_flight::SingleFlight,
+};
+use archive::{Entry, Place, Sought, Told};
+use auction::{AuctionView, Currency, Id, Phase, money::MONEY_MAX};
+use axum::{
+    extract::{Query, State, rejection::QueryRejection},
+    http::header,
+    response::{IntoResponse, Response},
+};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio::time;
+use utoipa::{IntoParams, ToSchema};
+
+/// Rows scanned per page. A page may therefore be short and still have a `next`.
+const SCAN: usize = 500;
+/// Row and time budget while nothing has matched, to avoid empty pages. Beyond `SCAN` rows, searches run one at a time,
+/// so that together they use at most one core.
+const SCAN_MAX: usize = 10_000;
+const SCAN_TIME: Duration = Duration::from_millis(500);
+/// Rows per read when few are expected to match.
+const BATCH_ROWS: usize = 250;
+const PAGE_MAX: usize = 100;
+/// Maximum query length in characters.
+const MAX_QUERY_CHARS: usize = 100;
+
+/// Search filters and pagination.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct SearchQuery {
+    /// Words or word prefixes of the title.
+    #[param(max_length = 100)]
+    q: Option<String>,
+    /// `live`, `scheduled` or `closed`.
+    #[param(pattern = "^(live|scheduled|closed)$")]
+    state: Option<String>,
+    /// Only this seller's auctions.
+    #[param(pattern = "^[A-Za-z0-9_-]{1,64}$")]
+    seller: Option<String>,
+    /// Only auctions in this currency.
+    currency: Option<String>,
+    /// Minimum price in minor units. `max` is the maximum.
+    min: Option<u64>,
+    max: Option<u64>,
+    /// Earliest start or end time in Unix milliseconds, inclusive. `to_ms` is the exclusive upper bound.
+    from_ms: Option<u64>,
+    to_ms: Option<u64>,
+    /// At most 100.
+    limit: Option<u32>,
+    /// The previous page's `next`.
+    cursor: Option<String>,
+}
+
+/// A search result.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Found)]
+pub(crate) struct Found {
+    /// The actual or scheduled start in Unix milliseconds. In lists of closed auctions and by price, the end.
+    at_ms: u64,
+    #[schema(value_type = AuctionBody)]
+    auction: Box<RawValue>,
+}
+
+/// A page of search results, newest first.
+#[derive(Serialize, ToSchema)]
+#[schema(as = FoundPage)]
+pub(crate) struct FoundPage {
+    items: Vec<Found>,
+    /// Cursor of the next page, or `null` on the last page.
+    next: Option<String>,
+    /// Shards that did not respond. Their auctions are missing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing: Vec<u32>,
+}
+
+impl FoundPage {
+    /// Serializes the page, about 25 KB, into a preallocated buffer.
+    fn to_json(&self) -> Result<Bytes, Problem> {
+        let items = self.items.iter().map(|found| found.auction.get().len() + 40);
+        let mut text = Vec::with_capacity(items.sum::<usize>() + 200);
+        serde_json::to_writer(&mut text, self).map_err(|_| archive_unavailable())?;
+        Ok(text.into())
+    }
+}
+
+/// Serialized result pages, cached briefly by query.
+pub(crate) type SearchCache = SingleFlight<SearchQuery, Result<Bytes, Problem>>;
+
+/// A query plan: the index lists to scan and the filter to apply.
+struct QueryPlan<'w> {
+    lists: Vec<String>,
+    params: Option<&'w SearchQuery>,
+    sought: Sought,
+    /// Most rows are expected to match, so reading one page of them suffices.
+    mostly_matches: bool,
+}
+
+impl<'w> QueryPlan<'w> {
+    fn all(list: String) -> QueryPlan<'w> {
+        QueryPlan {
+            lists: vec![list],
+            params: None,
+            sought: Sought::of(""),
+            mostly_matches: true,
+        }
+    }
+
+    /// Chooses the most selective lists.
+    fn by(params: &'w SearchQuery) -> QueryPlan<'w> {
+        let sought = Sought::of(params.q.as_deref().unwrap_or_default());
+        let term = sought.terms().into_iter().next();
+        // `by_list` is true if the list alone satisfies one of the filters.
+        let (lists, by_list) = match (term, &params.seller, &params.state) {
+            (Some(term), ..) => (vec![format!("word/{term}")], sought.is_simple()),
+            (None, Some(seller), _) => (vec![format!("seller/{seller}")], true),
+            (None, None, state) => match (by_price(params), state) {
+                (Some(lists), _) => (lists, false),
+                (None, Some(state)) => (vec![state.clone()], true),
+                (None, None) => (vec!["all".into()], false),
+            },
+        };
+        let filters = [
+            params.q.as_ref().is_some_and(|q| !q.trim().is_empty()),
+            params.seller.is_some(),
+            params.state.is_some(),
+            params.currency.is_some(),
+            params.min.is_some() || params.max.is_some(),
+        ];
+        let filters = filters.iter().filter(|filters| **filters).count();
+        QueryPlan {
+            mostly_matches: filters <= usize::from(by_list),
+            lists,
+            params: Some(params),
+            sought,
+        }
+    }
+
+    /// Whether an auction passes the filter. The time range is applied through the list position.
+    fn matches(&self, fields: &Told<'_>, phase: &str) -> bool {
+        let Some(params) = self.params else { return true };
+        let is = |expected: &Option<String>, is: &str| expected.as_deref().is_none_or(|expected| expected == is);
+        is(&params.state, phase)
+            && is(&params.seller, &fields.seller)
+            && is(&params.currency, &fields.currency)
+            && fields.price.is_none_or(|price| {
+                params.min.is_none_or(|min| price >= min) && params.max.is_none_or(|max| price <= max)
+            })
+            && self.sought.is_in(&fields.title)
+    }
+}
+
+/// The price-bucket lists for a query with a currency. Active auctions are not indexed by price, which changes with
+/// every bid, so their lists are added whole.
+fn by_price(params: &SearchQuery) -> Option<Vec<String>> {
+    let currency = params.currency.as_deref()?;
+    Currency::parse(currency)?;
+    let active_lists: &[&str] = match params.state.as_deref() {
+        None => &crate::search::active_cache::LISTS,
+        Some("closed") => &[],
+        Some(_) => return None,
+    };
+    let most = params.max.map_or(MONEY_MAX, |max| max.min(MONEY_MAX));
+    let closed = archive::priced(currency, params.min.unwrap_or(0)..=most);
+    Some(
+        closed
+            .chain(active_lists.iter().map(|list| (*list).to_owned()))
+            .collect(),
+    )
+}
+
+fn bad_request(what: &str) -> Problem {
+    Problem::edge(EdgeCode::BadRequest).with_detail(what)
+}
+
+pub(crate) fn archive_unavailable() -> Problem {
+    Problem::edge(EdgeCode::Unavailable).with_detail("the archive is unavailable")
+}
+
+/// Encodes a list position as an opaque cursor.
+pub(crate) fn cursor(at_ms: u64, id: &str) -> String {
+    URL_SAFE_NO_PAD.encode(format!("{at_ms}:{id}"))
+}
+
+/// Decodes a cursor. `None` means the start of the list.
+pub(crate) fn after(cursor: Option<&str>) -> Result<Option<Place>, Problem> {
+    let decode = |text: &str| {
+        let text = String::from_utf8(URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
+        let (at_ms, id) = text.split_once(':')?;
+        Some((at_ms.parse().ok()?, String::from(&Id::parse(id)?)))
+    };
+    let cursor = cursor.filter(|cursor| !cursor.is_empty());
+    let unknown = || bad_request("invalid cursor");
+    cursor.map(|text| decode(text).ok_or_else(unknown)).transpose()
+}
+
+/// Search auctions, newest first. All filters must match.
+#[utoipa::path(get, path = "/api/v1/search", params(SearchQuery),
+    responses((status = 200, body = FoundPage), (status = 400, body = Problem), (status = 429, body = Problem), (status = 503, body = Problem)))]
+pub(crate) async fn search(
+    State(state): State<Arc<AppState>>,
+    Peer(peer): Peer,
+    Caller(user): Caller,
+    params: Result<Query<SearchQuery>, QueryRejection>,
+) -> Result<Response, Problem> {
+    let params = query(params)?;
+    state.limit_read(peer, user.as_ref())?;
+    if params.q.as_ref().is_some_and(|q| q.chars().count() > MAX_QUERY_CHARS) {
+        return Err(bad_request("q: at most 100 characters"));
+    }
+    if params
+        .state
+        .as_deref()
+        .is_some_and(|state| !["live", "scheduled", "closed"].contains(&state))
+    {
+        return Err(bad_request("state: live, scheduled or closed"));
+    }
+    if params
+        .seller
+        .as_deref()
+        .is_some_and(|seller| Id::parse(seller).is_none())
+    {
+        return Err(bad_request("seller: must be a user id"));
+    }
+    let mut after = after(params.cursor.as_deref())?;
+    // Start at `to_ms` if the cursor is newer.
+    if let Some(to_ms) = params.to_ms
+        && after.as_ref().is_none_or(|(at_ms, _)| *at_ms >= to_ms)
+    {
+        after = Some((to_ms.saturating_sub(1), String::new()));
+    }
+    let ttl = Duration::from_millis(state.options.list_cache_ms);
+    let plan = QueryPlan::by(&params);
+    let fetch = async { page(&state, &plan, params.limit, after).await?.to_json() };
+    let found = state.searches.get(params.clone(), ttl, fetch).await?;
+    Ok(([(header::CONTENT_TYPE, "application/json")], found).into_response())
+}
+
+/// Pagination.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct PageQuery {
+    /// At most 100.
+    pub(crate) limit: Option<u32>,
+    /// The previous page's `next`.
+    pub(crate) cursor: Option<String>,
+}
+
+/// List all closed auctions that the caller bid on.
+#[utoipa::path(get, path = "/api/v1/me/history", params(PageQuery),
+    responses((status = 200, body = FoundPage), (status = 400, body = Problem), (status = 401, body = Problem), (status = 503, body = Problem)))]
+pub(crate) async fn history(
+    State(state): State<Arc<AppState>>,
+    AuthUser(user): AuthUser,
+    params: Result<Query<PageQuery>, QueryRejection>,
+) -> Result<axum::Json<FoundPage>, Problem> {
+    let params = query(params)?;
+    state.limit_command(&user)?;
+    let own = QueryPlan::all(format!("bidder/{}", user.id));
+    let found = page(&state, &own, params.limit, after(params.cursor.as_deref())?).await;
+    found.map(axum::Json)
+}
+
+/// A matching auction, with its JSON if that is already loaded.
+struct Hit {
+    at_ms: u64,
+    auction: String,
+    body: Option<String>,
+}
+
+/// Executes a query plan for one page.
+async fn page(
+    state: &Arc<AppState>,
+    plan: &QueryPlan<'_>,
+    limit: Option<u32>,
+    mut after: Option<Place>,
+) -> Result<FoundPage, Problem> {
+    let limit = limit.map_or(24, |limit| limit as usize).clamp(1, PAGE_MAX);
+    let mut lists = ListReader::of(state)?;
+    let until = Instant::now() + SCAN_TIME;
+    let from_ms = plan.params.and_then(|params| params.from_ms).unwrap_or(0);
+    let (mut hits, mut scanned, mut active, mut permit) = (Vec::<Hit>::new(), 0, None, None);
+    let next = 'pages: loop {
+        let most = plan.mostly_matches && scanned == 0;
+        let batch_size = if most {
+            limit
+        } else {
+            limit.max(BATCH_ROWS / plan.lists.len().max(1))
+        };
+        let batch = lists.next_batch(&plan.lists, after.as_ref(), batch_size).await?;
+        scanned += batch.rows.len().max(1);
+        for entry in batch.rows {
+            if entry.at_ms < from_ms {
+                break 'pages None;
+            }
+            if !plan.sought.may_be_in(&entry.told) {
+                continue;
+            }
+            let hit = hit(state, &lists, plan, &mut active, &entry).await?;
+            // An auction that just closed may be in both its old and its new list.
+            let hit = hit.filter(|hit| hits.iter().all(|known| known.auction != hit.auction));
+            hits.extend(hit);
+            if hits.len() == limit {
+                break 'pages Some(entry.place());
+            }
+        }
+        after = batch.next;
+        let enough = if hits.is_empty() { SCAN_MAX } else { SCAN };
+        if after.is_none() || scanned >= enough || Instant::now() >= until {
+            break after;
+        }
+        if scanned >= SCAN && permit.is_none() {
+            let acquired = time::timeout_at(until.into(), state.scan_permits.acquire()).await;
+            let Ok(acquired) = acquired else { break after };
+            permit = Some(acquired);
+        }
+    };
+    drop(permit);
+    let missing_bodies = hits.iter().filter(|hit| hit.body.is_none());
+    let bodies = lists
+        .bodies(missing_bodies.map(|hit| hit.auction.clone()).collect())
+        .await?;
+    let mut bodies = bodies.into_iter();
+    let found = hits.into_iter().filter_map(|hit| {
+        let body = hit.body.or_else(|| bodies.next().flatten())?;
+        let (at_ms, auction) = (hit.at_ms, RawValue::from_string(body).ok()?);
+        Some(Found { at_ms, auction })
+    });
+    let next = next.map(|(at_ms, id)| cursor(at_ms, &id));
+    let mut missing = lists.missing;
+    missing.extend(active.iter().flat_map(|active| active.missing.iter()));
+    Ok(FoundPage {
+        items: found.collect(),
+        next,
+        missing: missing.into_iter().collect(),
+    })
+}
+
+/// Applies the filter to one row.
+async fn hit(
+    state: &Arc<AppState>,
+    lists: &ListReader<'_>,
+    plan: &QueryPlan<'_>,
+    active: &mut Option<ActiveList>,
+    entry: &Entry,
+) -> Result<Option<Hit>, Problem> {
+    let Ok(fields) = serde_json::from_str::<Told<'_>>(&entry.told) else {
+        return Ok(None);
+    };
+    let (is_match, body) = if fields.price.is_some() {
+        (plan.matches(&fields, "closed"), None)
+    } else if let Some(view) = active_view(state, active, &entry.auction).await? {
+        let phase = match view.phase {
+            Phase::Scheduled => "scheduled",
+            _ => "live",
+        };
+        let price = Some(view.price);
+        let is_match = plan.matches(&Told { price, ..fields }, phase);
+        let body = is_match.then(|| serde_json::to_string(&body(state, view)).ok());
+        (is_match, body.flatten())
+    } else {
+        // The auction closed since the list was read, or is no longer visible.
+        let ended = lists.bodies(vec![String::from(&*entry.auction)]).await?;
+        let Some(body) = ended.into_iter().next().flatten() else {
+            return Ok(None);
+        };
+        let is_match = |fields: Told<'_>| {
+            let title = archive::small(&fields.title).into();
+            plan.matches(&Told { title, ..fields }, "closed")
+        };
+        (serde_json::from_str(&body).is_ok_and(is_match), Some(body))
+    };
+    Ok(is_match.then(|| Hit {
+        at_ms: entry.at_ms,
+        auction: String::from(&*entry.auction),
+        body,
+    }))
+}
+
+/// The current view of an active auction, or `None` if it has closed.
+async fn active_view<'s>(
+    state: &Arc<AppState>,
+    active: &'s mut Option<ActiveList>,
+    auction: &str,
+) -> Result<Option<&'s AuctionView>, Problem> {
+    let active = match active {
+        Some(active) => active,
+        None => active.insert(active_auctions(state).await?),
+    };
+    Ok(Id::parse(auction).and_then(|id| find_active(active, &id)))
+}

@@ -1,0 +1,244 @@
+//! WHIP (RFC 9725) and WHEP endpoints. They authorize each request and pass it to this node's SFU.
+//!
+//! Only an auction's seller may publish. The seller may publish to and watch a draft, to test the camera, and others
+//! may watch only once it is public. A closed auction allows neither.
+
+use super::ice_session;
+use crate::{
+    auth::{User, wall_ms},
+    edge::{AppState, parse_reason},
+    http::{
+        AuctionPath, Caller, Json, Peer, Publisher,
+        extract::{body, has_content_type},
+        problem::{EdgeCode, Problem},
+    },
+    ports::{Freshness, MediaAnswer, MediaChoice, PortError},
+};
+use auction::{
+    AuctionId, AuctionView, Reason, Rights,
+    phase::{Door, enter},
+};
+use axum::{
+    extract::{Path, Request, State},
+    http::{HeaderValue, StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use placement::NodeId;
+use std::{net::IpAddr, sync::Arc};
+
+/// Checks that the caller may watch or publish.
+pub(crate) fn authorize(view: &AuctionView, user: Option<&User>, action: Door) -> Result<(), Problem> {
+    let own = user.is_some_and(|u| u.id == view.definition.seller && u.rights.has(Rights::SELLER));
+    let access = if own { Door::Publish } else { action };
+    enter(view.phase, access).map_err(Problem::reason)?;
+    if action == Door::Publish && !own {
+        return Err(Problem::reason(Reason::Auth).with_detail("only the auction's seller publishes"));
+    }
+    Ok(())
+}
+
+/// Handles a WHIP or WHEP offer: rate limit, authorization, then the SFU.
+async fn offer(
+    state: &AppState,
+    auction: &AuctionId,
+    user: Option<&User>,
+    peer: IpAddr,
+    (action, request): (Door, Request),
+) -> Result<Response, Problem> {
+    state.limit_offer(peer)?;
+    let sdp = text(state, request, "application/sdp").await?;
+    let check = |view: &AuctionView| authorize(view, user, action);
+    let view = state.authorize_read(auction, Freshness::AtLeast(0), check).await?;
+    let tag = ice_session::tag(&sdp);
+    let streams = &state.ports.streams;
+    let result = if action == Door::Publish {
+        streams.publish(auction, sdp).await
+    } else {
+        let origin = view.stream.as_ref().map(|(node, _)| NodeId(*node));
+        streams.watch(auction, origin, sdp).await
+    };
+    let who = user.map_or("anyone", |user| user.id.as_str());
+    let links = state.options.ice_servers.links(who, wall_ms() / 1_000);
+    let mut response = answer(result.map_err(to_problem)?, links);
+    response.headers_mut().extend(tag.map(|tag| (header::ETAG, tag)));
+    Ok(response)
+}
+
+/// Reads a non-empty, size-limited text body of the given content type.
+async fn text(state: &AppState, request: Request, kind: &str) -> Result<String, Problem> {
+    if !has_content_type(request.headers(), kind) {
+        return Err(Problem::edge(EdgeCode::Unsupported).with_detail(format!("send {kind}")));
+    }
+    let bytes = body(request, state.options.sdp_max).await?;
+    let read = String::from_utf8(bytes.into()).ok().filter(|t| !t.trim().is_empty());
+    read.ok_or_else(|| Problem::edge(EdgeCode::BadRequest).with_detail("the body must be non-empty UTF-8 text"))
+}
+
+fn answer(answer: MediaAnswer, links: Vec<String>) -> Response {
+    let location = format!("/media/{}", answer.session);
+    let headers = [
+        (header::LOCATION, location),
+        (header::CONTENT_TYPE, "application/sdp".to_owned()),
+    ];
+    let mut response = (StatusCode::CREATED, headers, answer.sdp).into_response();
+    for link in links {
+        if let Ok(mut link) = HeaderValue::try_from(link) {
+            // It contains a TURN credential.
+            link.set_sensitive(true);
+            response.headers_mut().append(header::LINK, link);
+        }
+    }
+    response
+}
+
+fn to_problem(error: PortError) -> Problem {
+    match error {
+        PortError::NotFound => Problem::reason(Reason::NotFound),
+        PortError::Refused(why) => {
+            // SFU errors have the form `code: detail`.
+            let code = why.split_once(": ").map_or(why.as_str(), |(code, _)| code);
+            match (parse_reason(code), EdgeCode::of_media(code)) {
+                (Some(reason), _) => Problem::reason(reason),
+                (None, Some(code)) => Problem {
+                    retry_after_s: (code == EdgeCode::Busy).then_some(1),
+                    ..Problem::edge(code).with_detail(why)
+                },
+                (None, None) => Problem::edge(EdgeCode::BadRequest).with_detail(why),
+            }
+        }
+        PortError::Unreachable(_) | PortError::NotLeader { .. } => Problem {
+            retry_after_s: Some(1),
+            ..Problem::edge(EdgeCode::Unavailable)
+        },
+    }
+}
+
+/// Publish the seller's stream (WHIP).
+#[utoipa::path(post, path = "/whip/{id}", params(("id" = String, Path)),
+    request_body(content = String, content_type = "application/sdp"),
+    responses((status = 201, body = String, content_type = "application/sdp"), (status = 401, body = Problem),
+        (status = 403, body = Problem), (status = 415, body = Problem)))]
+pub(crate) async fn publish(
+    State(state): State<Arc<AppState>>,
+    AuctionPath(auction): AuctionPath,
+    Publisher(user): Publisher,
+    Peer(peer): Peer,
+    request: Request,
+) -> Result<Response, Problem> {
+    offer(&state, &auction, Some(&user), peer, (Door::Publish, request)).await
+}
+
+/// Watch a stream (WHEP).
+#[utoipa::path(post, path = "/whep/{id}", params(("id" = String, Path)),
+    request_body(content = String, content_type = "application/sdp"),
+    responses((status = 201, body = String, content_type = "application/sdp"), (status = 409, body = Problem),
+        (status = 415, body = Problem)))]
+pub(crate) async fn watch(
+    State(state): State<Arc<AppState>>,
+    AuctionPath(auction): AuctionPath,
+    Caller(user): Caller,
+    Peer(peer): Peer,
+    request: Request,
+) -> Result<Response, Problem> {
+    offer(&state, &auction, user.as_ref(), peer, (Door::Watch, request)).await
+}
+
+/// Validates a session id, which is also the credential for its session. A malformed id is a 404.
+fn session(text: &str) -> Result<&str, Problem> {
+    let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'_' || b == b'-';
+    let fits = (1..=128).contains(&text.len()) && text.bytes().all(plain);
+    if fits {
+        Ok(text)
+    } else {
+        Err(Problem::reason(Reason::NotFound))
+    }
+}
+
+/// Trickle ICE candidates or restart ICE, for the ICE session that `If-Match` names.
+#[utoipa::path(patch, path = "/media/{session}", params(("session" = String, Path), ("If-Match" = String, Header)),
+    request_body(content = String, content_type = "application/trickle-ice-sdpfrag"),
+    responses((status = 200, body = String), (status = 204), (status = 404, body = Problem), (status = 412, body = Problem),
+        (status = 428, body = Problem)))]
+pub(crate) async fn patch(
+    State(state): State<Arc<AppState>>,
+    Path(id): Path<String>,
+    request: Request,
+) -> Result<Response, Problem> {
+    const KIND: &str = "application/trickle-ice-sdpfrag";
+    let condition = request.headers().get(header::IF_MATCH).cloned();
+    let mut fragment = text(&state, request, KIND).await?;
+    let (session, streams) = (session(&id)?, &state.ports.streams);
+    if let Some(name) = ice_session::required_ufrag(condition.as_ref())? {
+        match streams.patch(session, ice_session::probe_fragment(&name)).await {
+            Ok(_) => fragment = ice_session::without_restart(fragment, &name),
+            Err(PortError::Refused(_)) => return Err(ice_session::stale_session()),
+            Err(error) => return Err(to_problem(error)),
+        }
+    }
+    let tag = ice_session::tag(&fragment);
+    let Some(answer) = streams.patch(session, fragment).await.map_err(to_problem)? else {
+        return Ok(StatusCode::NO_CONTENT.into_response());
+    };
+    let mut response = ([(header::CONTENT_TYPE, KIND)], answer).into_response();
+    response.headers_mut().extend(tag.map(|tag| (header::ETAG, tag)));
+    Ok(response)
+}
+
+/// An upper bound on the simulcast layer. Without either field, the viewer gets the best layer that the connection can
+/// carry.
+#[derive(serde::Deserialize, utoipa::ToSchema)]
+pub(crate) struct LayerChoice {
+    /// The display height in device pixels. Selects the smallest layer that is at least this high.
+    #[schema(maximum = 65_535)]
+    rows: Option<u16>,
+    /// A layer's RID. Mutually exclusive with `rows`.
+    name: Option<String>,
+}
+
+/// Select a simulcast layer. Send this to the media session's node, which may differ from the WebSocket's.
+#[utoipa::path(put, path = "/media/{session}/layer", params(("session" = String, Path)), request_body = LayerChoice,
+    responses((status = 204), (status = 400, body = Problem), (status = 404, body = Problem)))]
+pub(crate) async fn select_layer(
+    State(state): State<Arc<AppState>>,
+    Path(id): Path<String>,
+    Json(action): Json<LayerChoice>,
+) -> Result<StatusCode, Problem> {
+    let choice = match (action.rows, action.name) {
+        (None, None) => MediaChoice::Best,
+        (Some(rows), None) => MediaChoice::Rows(rows),
+        (None, Some(name)) => MediaChoice::Layer(name),
+        (Some(_), Some(_)) => return Err(Problem::edge(EdgeCode::BadRequest).with_detail("rows or name, not both")),
+    };
+    let streams = &state.ports.streams;
+    streams.choose(session(&id)?, choice).await.map_err(to_problem)?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// End a media session.
+#[utoipa::path(delete, path = "/media/{session}", params(("session" = String, Path)),
+    responses((status = 200), (status = 404, body = Problem)))]
+pub(crate) async fn end(State(state): State<Arc<AppState>>, Path(id): Path<String>) -> Result<StatusCode, Problem> {
+    state.ports.streams.end(session(&id)?).await.map_err(to_problem)?;
+    Ok(StatusCode::OK)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sfu_errors_map_to_problems() {
+        // SFU error | status | code
+        let table = [
+            ("busy: this node is full: viewers", 503, "busy"),
+            ("unavailable: media is unavailable: it stops", 503, "unavailable"),
+            ("too_large: the SDP is longer than 9 bytes", 413, "too_large"),
+            ("bad_request: the SDP can't be used: no ICE", 400, "bad_request"),
+            ("not an offer", 400, "bad_request"),
+        ];
+        for (why, status, code) in table {
+            let problem = to_problem(PortError::Refused(why.into()));
+            assert_eq!((problem.status, problem.code), (status, code), "{why}");
+        }
+    }
+}

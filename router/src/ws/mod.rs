@@ -1,0 +1,526 @@
+//! A viewer's WebSocket session, which multiplexes many auctions with bounded memory.
+//!
+//! A session is one task. It delegates slow work (joins, bids, chat) to helper tasks, which put their results in its
+//! reply queue. After each wake-up it writes the reply queue first, because verdicts are never dropped, and then each
+//! subscription's unread frames. While a write to a slow viewer blocks, only verdicts queue up. The viewer later skips
+//! to the latest state and a snapshot.
+//!
+//! ```text
+//!   client --frame--> inbound --spawn--> routing (bid) --verdict--.
+//!                       |                                         v
+//!                       '--spawn--> room (join) --start--> [ reply queue ] --.
+//!                                   room state --wake--> subscriptions ------+--> client
+//! ```
+//!
+//! Tokens are sent in frames, never in cookies, which rules out cross-site WebSocket hijacking.
+
+mod inbound;
+mod latency;
+mod reply_queue;
+
+use crate::{
+    auth::{User, wall_ms},
+    dto::{ServerFrame, UserBody},
+    edge::AppState,
+    http::problem::{EdgeCode, Problem},
+    metrics,
+    ports::ChatLine,
+    room::{StartPoint, Subscription, encode},
+    util::rate_limit::TokenBuckets,
+};
+use auction::{AuctionId, Command, Id};
+use axum::{
+    extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket, WebSocketUpgrade},
+    response::{IntoResponse, Response},
+};
+use futures_util::{FutureExt as _, SinkExt as _};
+use reply_queue::{InFlightGuard, Reply, ReplyQueue};
+use std::{
+    net::IpAddr,
+    sync::{Arc, atomic::Ordering},
+    time::{Duration, Instant},
+};
+use tokio::{sync::mpsc, time};
+
+/// WebSocket close codes. Each tells the client whether and when to reconnect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u16)]
+pub(crate) enum Close {
+    /// Do not reconnect without fixing the client.
+    Malformed = 4400,
+    /// Authenticate again.
+    Token = 4401,
+    /// Reconnect with 0 to 2 s of jitter.
+    Slow = 4408,
+    /// Rate limited. Reconnect later.
+    TooMany = 4429,
+    /// Reconnect immediately to another node.
+    Draining = 4503,
+}
+
+impl Close {
+    fn reason(self) -> &'static str {
+        match self {
+            Close::Malformed => "malformed or too large",
+            Close::Token => "token refused",
+            Close::Slow => "slow",
+            Close::TooMany => "too many",
+            Close::Draining => "draining",
+        }
+    }
+}
+
+/// Maximum messages read before a write. Batching answers one read with one write, and the cap bounds how long other
+/// sockets wait.
+const READ_BATCH: usize = 8;
+/// Maximum throttling delay per batch.
+const MAX_THROTTLE: Duration = Duration::from_millis(40);
+/// Retry delay for an address with too many connections.
+const RETRY_AFTER_MS: u64 = 2_000;
+/// Small frames are coalesced into writes of about this size. Once allocated, the buffer stays with the socket.
+const WRITE_BUFFER_BYTES: usize = 2048;
+
+/// What a session does next.
+enum Flow {
+    Continue,
+    /// Send a close frame with this code.
+    Close(Close),
+    /// The client has disconnected.
+    Gone,
+}
+
+/// Upgrades to a WebSocket if the connection limits allow it.
+pub(crate) fn upgrade(state: Arc<AppState>, peer: IpAddr, upgrade: WebSocketUpgrade) -> Response {
+    if *state.draining.borrow() || state.sockets.load(Ordering::Relaxed) >= state.options.sockets_max {
+        return Problem {
+            retry_after_s: Some(2),
+            ..Problem::edge(EdgeCode::Unavailable)
+        }
+        .into_response();
+    }
+    let Some(guard) = ConnectionGuard::new(state.clone(), peer) else {
+        metrics::limited("socket");
+        return Problem::rate(RETRY_AFTER_MS).into_response();
+    };
+    // The default buffers cost 134 KiB per idle viewer, and these less than 5 KiB. A frame somewhat above `frame_max`
+    // gets an error frame. Above this limit the library drops the connection.
+    let limit = state.options.frame_max * 4;
+    upgrade
+        .read_buffer_size(1024)
+        .write_buffer_size(WRITE_BUFFER_BYTES)
+        .max_message_size(limit)
+        .max_frame_size(limit)
+        .on_upgrade(move |socket| {
+            let serving = Box::pin(serve(state, peer, socket));
+            async move {
+                serving.await;
+                drop(guard);
+            }
+        })
+}
+
+/// Counts a connection against the limits, from before the upgrade until it closes.
+struct ConnectionGuard {
+    state: Arc<AppState>,
+    /// `None` if the address is exempt.
+    rate_limit_key: Option<IpAddr>,
+}
+
+impl ConnectionGuard {
+    /// `None` if the address is at its limit.
+    fn new(state: Arc<AppState>, peer: IpAddr) -> Option<ConnectionGuard> {
+        let rate_limit_key = state.rate_limit_key(peer);
+        if let Some(rate_limit_key) = rate_limit_key {
+            let mut all = state.address_sockets.lock();
+            let count = all.get(&rate_limit_key).copied().unwrap_or_default();
+            if count >= state.options.address_sockets_max {
+                return None;
+            }
+            all.insert(rate_limit_key, count + 1);
+        }
+        metrics::sockets(state.sockets.fetch_add(1, Ordering::Relaxed) + 1);
+        Some(ConnectionGuard { state, rate_limit_key })
+    }
+}
+
+impl Drop for ConnectionGuard {
+    fn drop(&mut self) {
+        if let Some(rate_limit_key) = &self.rate_limit_key {
+            let mut all = self.state.address_sockets.lock();
+            if let Some(count) = all.get_mut(rate_limit_key) {
+                *count -= 1;
+                if *count == 0 {
+                    all.remove(rate_limit_key);
+                }
+            }
+        }
+        metrics::sockets(self.state.sockets.fetch_sub(1, Ordering::Relaxed) - 1);
+    }
+}
+
+async fn serve(state: Arc<AppState>, peer: IpAddr, mut socket: WebSocket) {
+    let mut session = Session::new(state, peer);
+    session.greet();
+    if let Some(close) = session.run(&mut socket).await {
+        metrics::closed(close as u16);
+        let frame = CloseFrame {
+            code: close as u16,
+            reason: close.reason().into(),
+        };
+        let _ = time::timeout(Duration::from_secs(1), socket.send(Message::Close(Some(frame)))).await;
+    }
+}
+
+/// The throttling delay for a batch of `messages`, given the measured scheduler lag. A `threshold` of zero disables it.
+fn throttle_delay(lag: Duration, threshold: Duration, messages: usize) -> Option<Duration> {
+    let beyond = lag.checked_sub(threshold).filter(|_| !threshold.is_zero())?;
+    let messages = u32::try_from(messages).unwrap_or(u32::MAX);
+    Some(beyond.saturating_mul(messages).min(MAX_THROTTLE))
+}
+
+/// Writes the frames with a single flush.
+async fn write(socket: &mut WebSocket, out: Vec<Message>) -> Result<(), axum::Error> {
+    for message in out {
+        socket.feed(message).await?;
+    }
+    socket.flush().await
+}
+
+/// A joined auction. `join` tells repeated joins of the same auction apart.
+struct Joined {
+    auction: AuctionId,
+    join: u64,
+    /// `None` while the join is pending.
+    subscription: Option<Subscription>,
+    /// A snapshot is pending, and no events are sent until it arrives.
+    waiting: bool,
+}
+
+struct Session {
+    state: Arc<AppState>,
+    peer: IpAddr,
+    user: Option<User>,
+    replies: Arc<ReplyQueue>,
+    joined: Vec<Joined>,
+    joins: u64,
+    /// Queue of the chat task, which is spawned on first use.
+    chat_sender: Option<mpsc::Sender<(AuctionId, ChatLine)>>,
+    /// Queue of the bid task, which is spawned on first use.
+    bid_sender: Option<mpsc::Sender<(Id, Command, InFlightGuard)>>,
+    strikes: u32,
+    /// Rate limit on all client frames.
+    rate_limiter: TokenBuckets<()>,
+    begun: Instant,
+    last_received: Instant,
+    pinged: bool,
+    leave_at: Option<Instant>,
+    /// Messages read since the last write.
+    batch_len: usize,
+    /// Latency samples accepted so far.
+    samples: u64,
+}
+
+impl Session {
+    fn new(state: Arc<AppState>, peer: IpAddr) -> Session {
+        let replies = Arc::new(ReplyQueue::new(state.options.verdict_bytes_max));
+        let per_s = u64::from(state.options.frames_per_s);
+        let rate_limiter = TokenBuckets::new(per_s * 60, per_s * 4, 1);
+        Session {
+            state,
+            peer,
+            user: None,
+            replies,
+            joined: Vec::new(),
+            joins: 0,
+            chat_sender: None,
+            bid_sender: None,
+            strikes: 0,
+            rate_limiter,
+            begun: Instant::now(),
+            last_received: Instant::now(),
+            pinged: false,
+            leave_at: None,
+            batch_len: 0,
+            samples: 0,
+        }
+    }
+
+    fn greet(&self) {
+        self.send(&ServerFrame::Hello {
+            node: self.state.ports.map.me().0,
+            region: &self.state.options.region,
+            user: self.user.as_ref().map(UserBody::from),
+            s: self.state.monotonic_ms(),
+            edges: self.state.edges(),
+            hears: latency::CAPABILITIES,
+        });
+    }
+
+    fn send(&self, frame: &ServerFrame<'_>) {
+        self.replies.push(encode(frame));
+    }
+
+    async fn run(&mut self, socket: &mut WebSocket) -> Option<Close> {
+        let mut drain_signal = self.state.draining.subscribe();
+        // Created outside the loop, because a session wakes twice per bid.
+        let mut draining = std::pin::pin!(drain_signal.wait_for(|d| *d));
+        let mut timer = std::pin::pin!(time::sleep_until(self.next_deadline().into()));
+        loop {
+            let flow = tokio::select! {
+                message = socket.recv() => self.messages(message, socket),
+                () = self.replies.wake.notified() => Flow::Continue,
+                () = &mut timer => {
+                    let flow = self.on_timer();
+                    // Activity in the meantime moves the deadline.
+                    timer.as_mut().reset(self.next_deadline().into());
+                    flow
+                }
+                _ = &mut draining, if self.leave_at.is_none() => {
+                    // Jitter, so that a drain causes no thundering herd on the other edges.
+                    let spread = rand::random_range(0..=self.state.options.drain_ms);
+                    self.leave_at = Some(Instant::now() + Duration::from_millis(spread));
+                    Flow::Continue
+                }
+            };
+            let next = self.next_deadline();
+            if next < timer.deadline().into_std() {
+                timer.as_mut().reset(next.into());
+            }
+            let flushed = self.flush_batch(socket).await;
+            let batch = std::mem::take(&mut self.batch_len);
+            if batch > 1 {
+                self.throttle(batch).await;
+            }
+            match (flow, flushed) {
+                (Flow::Close(close), Flow::Continue) | (_, Flow::Close(close)) => return Some(close),
+                (Flow::Gone, _) | (_, Flow::Gone) => return None,
+                (Flow::Continue, Flow::Continue) => {}
+            }
+        }
+    }
+
+    /// Applies backpressure to a pipelining client, so that shard tasks and other clients run first. It measures the
+    /// scheduler lag with a yield and sleeps for the excess over `line_ms`, once per message. TCP flow control then
+    /// slows the client down.
+    async fn throttle(&self, messages: usize) {
+        let began = Instant::now();
+        tokio::task::yield_now().await;
+        let threshold = Duration::from_millis(self.state.options.line_ms);
+        if let Some(pause) = throttle_delay(began.elapsed(), threshold, messages) {
+            metrics::socket_throttled();
+            time::sleep(pause).await;
+        }
+    }
+
+    /// Handles a message and those already buffered behind it, so that their immediate replies share one write.
+    fn messages(&mut self, first: Option<Result<Message, axum::Error>>, socket: &mut WebSocket) -> Flow {
+        let mut flow = self.message(first);
+        self.batch_len = 1;
+        for _ in 1..READ_BATCH {
+            if !matches!(flow, Flow::Continue) {
+                break;
+            }
+            let Some(next) = socket.recv().now_or_never() else {
+                break;
+            };
+            flow = self.message(next);
+            self.batch_len += 1;
+        }
+        flow
+    }
+
+    fn message(&mut self, message: Option<Result<Message, axum::Error>>) -> Flow {
+        let message = match message {
+            None => return Flow::Gone,
+            // The frame exceeds the library's limit or is not valid UTF-8.
+            Some(Err(error)) => {
+                tracing::debug!(%error, "WebSocket read failed");
+                return Flow::Close(Close::Malformed);
+            }
+            Some(Ok(message)) => message,
+        };
+        self.last_received = Instant::now();
+        self.pinged = false;
+        if self
+            .rate_limiter
+            .take(&(), self.begun.elapsed().as_millis() as u64)
+            .is_err()
+        {
+            return Flow::Close(Close::TooMany);
+        }
+        match message {
+            Message::Text(text) => self.handle_frame(&text),
+            Message::Binary(_) => {
+                self.strike("frames must be text");
+                Flow::Close(Close::Malformed)
+            }
+            Message::Ping(_) | Message::Pong(_) => Flow::Continue,
+            Message::Close(_) => Flow::Gone,
+        }
+    }
+
+    /// The next timer deadline: ping, idle timeout, drain or token expiry.
+    fn next_deadline(&self) -> Instant {
+        let options = &self.state.options;
+        let idle_ms = if self.pinged {
+            options.silence_ms
+        } else {
+            options.ping_ms
+        };
+        let mut at = self.last_received + Duration::from_millis(idle_ms);
+        if let Some(user) = &self.user {
+            let left = user.expires_at_ms.saturating_sub(wall_ms());
+            at = at.min(Instant::now() + Duration::from_millis(left));
+        }
+        self.leave_at.map_or(at, |leave| leave.min(at))
+    }
+
+    fn on_timer(&mut self) -> Flow {
+        if self.leave_at.is_some_and(|at| at <= Instant::now()) {
+            return Flow::Close(Close::Draining);
+        }
+        if self
+            .user
+            .as_ref()
+            .is_some_and(|user| self.state.tokens.is_expired_or_revoked(user))
+        {
+            return Flow::Close(Close::Token);
+        }
+        let idle_ms = self.last_received.elapsed().as_millis() as u64;
+        if idle_ms >= self.state.options.silence_ms {
+            return Flow::Close(Close::Slow);
+        }
+        if !self.pinged && idle_ms >= self.state.options.ping_ms {
+            self.pinged = true;
+            self.replies.ping();
+        }
+        Flow::Continue
+    }
+
+    /// Writes a bounded batch: queued replies first, then room frames.
+    async fn flush_batch(&mut self, socket: &mut WebSocket) -> Flow {
+        if self.replies.has_overflowed() {
+            return Flow::Close(Close::Slow);
+        }
+        let mut out = Vec::new();
+        for item in self.replies.take() {
+            match item {
+                Reply::Frame(frame) => out.push(Message::Text(frame)),
+                Reply::Ping => out.push(Message::Ping(axum::body::Bytes::new())),
+                Reply::Joined {
+                    join,
+                    subscription,
+                    frames,
+                } => self.on_joined(join, *subscription, frames, &mut out),
+                Reply::Refused { join } => self.joined.retain(|s| s.join != join),
+                Reply::Snapshot { join, start } => self.on_snapshot(join, start, &mut out),
+            }
+        }
+        let mut frames: Vec<Utf8Bytes> = Vec::new();
+        let mut more = false;
+        for i in 0..self.joined.len() {
+            more |= self.read(i, &mut frames);
+        }
+        out.extend(frames.into_iter().map(Message::Text));
+        metrics::sent(out.len() as u64);
+        if !out.is_empty() {
+            let timeout = Duration::from_millis(self.state.options.send_ms);
+            match time::timeout(timeout, write(socket, out)).await {
+                Ok(Ok(())) => {}
+                Ok(Err(_)) => return Flow::Gone,
+                Err(_) => return Flow::Close(Close::Slow),
+            }
+        }
+        if more {
+            self.replies.wake.notify_one();
+        }
+        Flow::Continue
+    }
+
+    /// Reads one subscription's batch and returns whether it has more.
+    fn read(&mut self, i: usize, frames: &mut Vec<Utf8Bytes>) -> bool {
+        let entry = &mut self.joined[i];
+        let Some(subscription) = &mut entry.subscription else {
+            return false;
+        };
+        let batch = if entry.waiting {
+            subscription.read_non_events(frames)
+        } else {
+            subscription.read(self.state.options.viewer_lag_max, frames)
+        };
+        if batch.skipped > 0 {
+            metrics::chat_skipped(batch.skipped);
+        }
+        if batch.snapshot {
+            metrics::fell_behind();
+            entry.waiting = true;
+            let (room, replies, join) = (subscription.room().clone(), self.replies.clone(), entry.join);
+            tokio::spawn(async move {
+                let start = room.snapshot(0).await;
+                replies.push_reply(Reply::Snapshot {
+                    join,
+                    start: start.ok(),
+                });
+            });
+        }
+        batch.more
+    }
+
+    fn on_joined(&mut self, join: u64, subscription: Subscription, frames: Vec<Utf8Bytes>, out: &mut Vec<Message>) {
+        // If the client has left or rejoined in the meantime, the subscription is dropped.
+        if let Some(entry) = self.joined.iter_mut().find(|s| s.join == join) {
+            entry.subscription = Some(subscription);
+            out.extend(frames.into_iter().map(Message::Text));
+        }
+    }
+
+    fn on_snapshot(&mut self, join: u64, start: Option<StartPoint>, out: &mut Vec<Message>) {
+        let Some(entry) = self.joined.iter_mut().find(|s| s.join == join) else {
+            return;
+        };
+        let Some(subscription) = &mut entry.subscription else {
+            return;
+        };
+        entry.waiting = false;
+        // If the snapshot failed, the next read sends the latest state and requests another.
+        if let Some(start) = start {
+            subscription.after_snapshot(&start);
+            out.extend(start.frames.into_iter().map(Message::Text));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The size of a session's future.
+    fn size<F: Future>(_: impl FnOnce(Arc<AppState>, WebSocket) -> F) -> usize {
+        size_of::<F>()
+    }
+
+    #[test]
+    fn throttling_grows_with_lag_and_batch_size() {
+        let ms = Duration::from_millis;
+        for (lag, threshold, messages, expect) in [
+            (0, 2, 8, None),
+            (1, 2, 8, None),
+            (3, 2, 2, Some(2)),
+            (4, 2, 8, Some(16)),
+            (500, 2, 8, Some(40)),
+            (500, 0, 8, None),
+        ] {
+            assert_eq!(
+                throttle_delay(ms(lag), ms(threshold), messages),
+                expect.map(ms),
+                "{lag} {threshold} {messages}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_idle_viewer_is_small() {
+        let bytes = size(|state, socket| serve(state, IpAddr::from([0; 16]), socket));
+        assert!(bytes <= 4096, "{bytes} bytes");
+    }
+}
