@@ -83,7 +83,7 @@ fn repairs_never_wait_for_a_quiet_moment() {
         ("a node is lost", |world| kill(world, Change::Lose)),
         ("a dead node is drained", |world| kill(world, Change::Drain)),
         ("a dead node is decommissioned", |world| {
-            kill(world, Change::Decommission)
+            kill(world, Change::Decommission);
         }),
         ("a replica is corrupt", |world| world.damage(NodeId(2))),
         ("shards have two replicas", |world| {
