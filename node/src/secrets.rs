@@ -11,7 +11,7 @@
 
 use crate::config::{Config, listed};
 use anyhow::{Context as _, Result};
-use router::{Edge, Secret};
+use router::Secret;
 use std::{
     iter::once,
     path::{Path, PathBuf},
@@ -35,7 +35,7 @@ pub(crate) fn of(config: &Config) -> Result<Vec<Secret>> {
 
 /// Follows them in the settings' file for as long as it is polled. `read`: all settings as they are now.
 pub(crate) async fn follow(
-    edge: Edge,
+    replace: impl Fn(&[Secret]),
     config: Config,
     file: Option<PathBuf>,
     read: impl Fn() -> Result<Config> + Send + Sync + 'static,
@@ -57,7 +57,7 @@ pub(crate) async fn follow(
             let read = read.clone();
             match spawn_blocking(move || named(&read()?)).await {
                 Ok(Ok(found)) if found != used => {
-                    edge.replace_secrets(&found);
+                    replace(&found);
                     tracing::info!(believed = found.len(), "new secrets are in use");
                     used = found;
                 }

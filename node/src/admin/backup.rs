@@ -28,6 +28,11 @@ pub(super) async fn take(client: &Client, what: &Backup, as_json: bool) -> Resul
         Store::could_open(url)?;
         None
     } else {
+        if let Err(error) = crate::permissions::restrict_backups(url) {
+            complain(&format!(
+                "warning: other users may be able to read earlier backups in {url}: {error}"
+            ));
+        }
         Some(Store::open(url)?)
     };
     let map = client.overview().await?.map;

@@ -159,7 +159,7 @@ impl Client {
     /// The node's own replicas.
     pub(super) async fn status(&self) -> Result<pb::StatusReply, NotReached> {
         let reply = ClusterClient::new(self.channel.clone())
-            .status(pb::StatusRequest {})
+            .status(pb::StatusRequest::default())
             .await;
         Ok(reply.map_err(|status| self.answered(&status))?.into_inner())
     }

@@ -21,6 +21,7 @@ mod roll;
 mod run;
 mod service;
 mod tables;
+mod wildcard;
 mod wire;
 
 pub(crate) use args::AdminArgs;

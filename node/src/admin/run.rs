@@ -19,6 +19,8 @@ const UNREACHED: u8 = 3;
 const GAVE_UP: u8 = 4;
 /// How long a node may take to learn who has the newest map.
 const NEWEST: Duration = Duration::from_secs(2);
+/// How long a node that has just started may take to get the cluster map.
+const MAP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Between two looks while waiting.
 const LOOK: Duration = Duration::from_millis(200);
 
@@ -72,6 +74,10 @@ async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
         return backup::look(what, args.json).await;
     }
     let client = Client::connect(&args.node, &args.papers).await?;
+    // Recovery must also work through a node whose replica of shard 0 is not open.
+    if !matches!(args.command, Command::UnsafeRecover(_)) {
+        require_map(&client, &args.node).await?;
+    }
     let asking = Asking { args, client };
     match &args.command {
         Command::Status => asking.show(tables::status).await,
@@ -95,6 +101,20 @@ async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
         Command::Backup(what) => backup::take(&asking.client, what, args.json).await,
         Command::Completion { .. } => Ok(ExitCode::SUCCESS),
     }
+}
+
+/// A node without a cluster map would describe an empty cluster, on which `status` and `backup --all` would succeed.
+async fn require_map(client: &Client, node: &str) -> Result<()> {
+    let deadline = Instant::now() + MAP_TIMEOUT;
+    while client.status().await?.map_epoch == 0 {
+        anyhow::ensure!(
+            Instant::now() < deadline,
+            "[no_map] {node} has no cluster map yet; check that it can reach the other nodes and that they are running, \
+             or use another --node"
+        );
+        tokio::time::sleep(LOOK).await;
+    }
+    Ok(())
 }
 
 struct Asking<'a> {

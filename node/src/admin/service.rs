@@ -78,6 +78,10 @@ async fn answer(host: &raft_store::Host, request: pb::ChangeRequest) -> pb::Chan
         Ok(change) => change,
         Err(bad) => return refused_to("invalid", bad.to_string(), false),
     };
+    let map = host.map().borrow().clone();
+    if let Some(why) = super::wildcard::refusal(&change, &map, host.node()).await {
+        return refused_to("invalid", why, false);
+    }
     let ask = Ask {
         change,
         who: request.who,

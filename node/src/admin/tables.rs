@@ -116,7 +116,10 @@ pub(super) fn status(o: &Overview) -> String {
             "shard {shard} is closed [shard_sealed]: to be founded anew from {from} on node {node} ({why})"
         );
     }
-    if !map.steering.sealed.is_empty() {
+    for warning in &o.warnings {
+        let _ = writeln!(out, "warning: {warning}");
+    }
+    if !map.steering.sealed.is_empty() || !o.warnings.is_empty() {
         out += "\n";
     }
     out += &nodes(o);

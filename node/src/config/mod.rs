@@ -6,12 +6,17 @@
 //!
 //! A key that nobody declared is a fault too: a misspelt setting must not be a silent default.
 
+mod address;
 mod keys;
+mod preflight;
 mod rules;
 mod source;
 mod value;
+mod warnings;
 
+pub(crate) use address::is_wildcard;
 pub(crate) use keys::{Config, KEYS};
+pub(crate) use preflight::preflight;
 pub(crate) use rules::{SHARDS_MAX, listed, operators};
 pub(crate) use source::{Environment, Flags, Source, TomlFile};
 pub(crate) use value::{LogFormat, PaymentsProvider, node_line};
@@ -40,10 +45,9 @@ impl std::fmt::Display for Fault {
 /// Reads all settings; the later source wins.
 pub(crate) fn read(sources: &[&dyn Source]) -> Result<Config, Vec<Fault>> {
     let mut faults: Vec<Fault> = sources.iter().flat_map(|s| s.faults()).collect();
-    let mut places = keys::Places::new();
-    let config = Config::parse(sources, &mut places, &mut faults);
+    let config = Config::parse(sources, &mut faults);
     if let Some(config) = &config {
-        rules::check(config, &places, &mut faults);
+        rules::check(config, &mut faults);
     }
     match config {
         Some(config) if faults.is_empty() => Ok(config),

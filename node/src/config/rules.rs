@@ -3,7 +3,6 @@
 //! A rule is told only when every key that it looks at could be read: what follows from a typo is noise beside the typo.
 //! Its place names each of those keys with where it stands, since any of them may be the one to mend.
 
-use super::keys::Places;
 use super::{Config, Fault};
 use crate::objects;
 use std::collections::BTreeSet;
@@ -254,13 +253,13 @@ fn is_seed(text: &str) -> bool {
 }
 
 /// Adds what the settings break together.
-pub(super) fn check(config: &Config, places: &Places, faults: &mut Vec<Fault>) {
+pub(super) fn check(config: &Config, faults: &mut Vec<Fault>) {
     let unread: BTreeSet<String> = faults.iter().map(|f| f.key.clone()).collect();
     for rule in RULES.iter().filter(|r| !(r.holds)(config)) {
         if rule.keys.iter().any(|key| unread.contains(*key)) {
             continue;
         }
-        let at = |key: &&'static str| places.get(key).map_or("default", String::as_str);
+        let at = |key: &&'static str| config.places.get(key).map_or("default", String::as_str);
         let place = match rule.keys {
             [key] => at(key).to_string(),
             keys => {

@@ -185,6 +185,9 @@ impl Source for TomlFile {
 /// The environment: `node.id` is `RUSHROOM_NODE_ID`.
 pub(crate) struct Environment(BTreeMap<String, String>);
 
+/// Read by `rushroom admin`. They look like keys of the `admin` section, and may share an environment with a node.
+const ADMIN_CLI_VARIABLES: [&str; 3] = ["RUSHROOM_ADMIN_CA", "RUSHROOM_ADMIN_CERT", "RUSHROOM_ADMIN_KEY"];
+
 /// The variable that sets a key.
 pub(crate) fn variable(key: &str) -> String {
     format!("RUSHROOM_{}", key.replace('.', "_").to_uppercase())
@@ -201,7 +204,7 @@ impl Environment {
     pub(crate) fn of(vars: impl IntoIterator<Item = (String, String)>) -> Environment {
         Environment(
             vars.into_iter()
-                .filter(|(name, _)| name.starts_with("RUSHROOM_"))
+                .filter(|(name, _)| name.starts_with("RUSHROOM_") && !ADMIN_CLI_VARIABLES.contains(&name.as_str()))
                 .collect(),
         )
     }

@@ -169,6 +169,10 @@ pub(crate) trait Chatroom: Send + Sync + 'static {
 pub(crate) trait Operated: Send + Sync + 'static {
     /// Its own state.
     async fn status(&self) -> StatusReply;
+    /// What its peers compare their settings with.
+    fn settings(&self) -> Option<proto::cluster::v1::SettingsReport> {
+        None
+    }
     /// Dies as by `kill -9`, if that may be asked (demo).
     fn stop(&self) -> Result<(), PortError>;
 }

@@ -15,7 +15,7 @@ use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, Node, NodeId, ShardId};
 use proto::cluster::v1::admin_client::AdminClient;
 use proto::cluster::v1::cluster_client::ClusterClient;
-use proto::cluster::v1::{StatusReply, StatusRequest, StopRequest};
+use proto::cluster::v1::{SettingsReport, StatusReply, StatusRequest, StopRequest};
 use proto::shard::v1::{self as pb, chats_client::ChatsClient, shards_client::ShardsClient};
 use raft_store::{Dial, codec::Wire as _};
 use router::{
@@ -383,12 +383,23 @@ impl Peer {
 
     /// The node's own view of itself.
     pub(crate) async fn status(&self) -> Result<StatusReply, PortError> {
-        let request = self.ask(StatusRequest {});
+        let request = self.ask(StatusRequest::default());
         let reply = ClusterClient::new(self.channel.clone())
             .status(request)
             .await
             .map_err(|s| self.failed(&s))?;
         Ok(reply.into_inner())
+    }
+
+    /// `None` if the node does not respond, or runs a release without settings reports.
+    pub(crate) async fn settings(&self) -> Option<SettingsReport> {
+        let request = self.ask(StatusRequest { settings_only: true });
+        let reply = ClusterClient::new(self.channel.clone())
+            .status(request)
+            .await
+            .ok()?
+            .into_inner();
+        reply.settings.filter(|_| reply.node == self.node.0)
     }
 
     /// The cluster by that node's own word.

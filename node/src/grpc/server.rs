@@ -376,7 +376,14 @@ pub(crate) struct ClusterService {
 
 #[async_trait]
 impl Cluster for ClusterService {
-    async fn status(&self, _request: Request<StatusRequest>) -> Result<Response<StatusReply>, Status> {
+    async fn status(&self, request: Request<StatusRequest>) -> Result<Response<StatusReply>, Status> {
+        if request.get_ref().settings_only {
+            return Ok(Response::new(StatusReply {
+                node: self.me.0,
+                settings: self.node.settings(),
+                ..StatusReply::default()
+            }));
+        }
         Ok(Response::new(self.node.status().await))
     }
 

@@ -21,6 +21,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
+use tower::{Service as _, service_fn};
 
 /// A channel to a node: over TLS if this process has any. `node`: which one it must be.
 pub(crate) fn channel(tls: Option<&Tls>, node: Option<u64>, endpoint: &Endpoint) -> Channel {
@@ -30,7 +31,41 @@ pub(crate) fn channel(tls: Option<&Tls>, node: Option<u64>, endpoint: &Endpoint)
     }
 }
 
-/// The same, connected: for whoever calls once and wants to know why it doesn't work.
+/// A channel to `node` that opens new connections only while `is_member` returns true.
+pub(crate) fn member_channel(
+    tls: Option<&Tls>,
+    node: u64,
+    endpoint: &Endpoint,
+    is_member: impl Fn() -> bool + Send + 'static,
+) -> Channel {
+    let check = move || match is_member() {
+        true => Ok(()),
+        false => Err(io::Error::other(format!("node {node} has left the cluster"))),
+    };
+    let Some(tls) = tls.cloned() else {
+        return endpoint.connect_with_connector_lazy(service_fn(move |to: Uri| {
+            let allowed = check();
+            async move {
+                allowed?;
+                connect_tcp(&to, 80).await.map(TokioIo::new)
+            }
+        }));
+    };
+    let mut connector = Connector { tls, node: Some(node) };
+    endpoint.connect_with_connector_lazy(service_fn(move |to: Uri| {
+        let connecting = check().map(|()| connector.call(to));
+        async move { connecting?.await }
+    }))
+}
+
+async fn connect_tcp(to: &Uri, default_port: u16) -> io::Result<TcpStream> {
+    let (host, port) = (to.host().unwrap_or_default(), to.port_u16().unwrap_or(default_port));
+    let stream = TcpStream::connect((host.trim_matches(['[', ']']), port)).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+/// Like `channel`, but connected: for whoever calls once and wants to know why it doesn't work.
 pub(crate) async fn connect(tls: Option<&Tls>, endpoint: &Endpoint) -> Result<Channel, tonic::transport::Error> {
     match tls {
         None => endpoint.connect().await,
@@ -74,10 +109,7 @@ impl tower::Service<Uri> for Connector {
 
 impl Connector {
     async fn dial(&self, to: &Uri) -> io::Result<Coded> {
-        let (host, port) = (to.host().unwrap_or_default(), to.port_u16().unwrap_or(443));
-        let host = host.trim_start_matches('[').trim_end_matches(']');
-        let stream = TcpStream::connect((host, port)).await?;
-        stream.set_nodelay(true)?;
+        let stream = connect_tcp(to, 443).await?;
         let name = ServerName::try_from(identity::dns(self.node)).map_err(io::Error::other)?;
         let ours = self.tls.now();
         let connector = TlsConnector::from(ours.client.clone());

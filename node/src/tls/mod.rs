@@ -35,7 +35,7 @@ mod load;
 mod tests;
 
 pub(crate) use accept::{Caller, Incoming};
-pub(crate) use dial::{channel, connect};
+pub(crate) use dial::{channel, connect, member_channel};
 pub(crate) use fault::{CODES, TlsFault};
 pub(crate) use gate::GateLayer;
 pub(crate) use identity::Identity;

@@ -156,7 +156,7 @@ fn code(status: &Status) -> String {
 }
 
 async fn look(client: &mut Client) -> String {
-    let looked = client.status(StatusRequest {}).await;
+    let looked = client.status(StatusRequest::default()).await;
     looked.map_or_else(|status| code(&status), |_| "ok".into())
 }
 

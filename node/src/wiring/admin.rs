@@ -4,11 +4,12 @@ use super::ShardPort;
 use super::leaders::ReplicaReports;
 use crate::admin::{Overview, change, json as admin_json, refused, wall_ms};
 use crate::grpc::Peers;
+use crate::settings_monitor::SettingsMonitor;
 use async_trait::async_trait;
 use auction::Stamp;
 use futures_util::stream::BoxStream;
 use placement::{ClusterMap, NodeId, Refusal, ShardId, plan::MOVED_FOR_MS};
-use proto::cluster::v1::{Replica, StatusReply, Stream};
+use proto::cluster::v1::{Replica, SettingsReport, StatusReply, Stream};
 use raft_store::{Ask, Host, SteerError};
 use router::ports::{Admin, AdminChange, AdminFounding, AdminImage, AdminStep, AdminTransfer, PortError, Shards as _};
 use serde_json::{Value, json};
@@ -43,6 +44,8 @@ pub(crate) struct AdminPort {
     pub(crate) map: watch::Receiver<Arc<ClusterMap>>,
     /// The other nodes.
     pub(crate) peers: Arc<Peers>,
+    /// Configuration problems of this node and its peers.
+    pub(crate) settings: Arc<SettingsMonitor>,
 }
 
 /// Dies as by `kill -9`: nothing is flushed, nobody is told.
@@ -118,6 +121,7 @@ impl AdminPort {
                 .copied()
                 .filter(|node| self.peers.alive(*node))
                 .collect(),
+            warnings: self.settings.cluster_warnings(&map),
             map: (*map).clone(),
             leaders,
             waits,
@@ -267,6 +271,7 @@ impl AdminPort {
             replicas,
             streams: streams.collect(),
             clock: Some(clock_of(&self.host)),
+            settings: None,
         }
     }
 
@@ -446,6 +451,9 @@ fn clock_json(status: &StatusReply) -> Option<Value> {
 impl crate::grpc::Operated for AdminPort {
     async fn status(&self) -> StatusReply {
         self.own().await
+    }
+    fn settings(&self) -> Option<SettingsReport> {
+        Some(self.settings.report())
     }
     fn stop(&self) -> Result<(), PortError> {
         if !self.demo {

@@ -84,6 +84,23 @@ pub(crate) async fn misses(node: &Node, what: &str, wanted: bool) {
     }
 }
 
+/// Waits until `/readyz` of `node` responds with `status` and a body that contains `text`.
+pub(crate) async fn wait_for_readyz(node: &Node, status: u16, text: &str) {
+    let http = client::tls::http().build().unwrap();
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        let (code, body) = match http.get(format!("{}/readyz", node.http)).send().await {
+            Ok(response) => (response.status().as_u16(), response.text().await.unwrap()),
+            Err(error) => (0, error.to_string()),
+        };
+        if code == status && body.contains(text) {
+            return;
+        }
+        assert!(Instant::now() < deadline, "node {}: {code} {body}", node.id);
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
 impl Cluster {
     /// Starts three nodes with `more` settings (TOML lines, first those of `[log]`; `{id}` is the node's; lines that begin with
     /// `media.` go where they belong) each, and waits until they are ready.
@@ -108,7 +125,7 @@ impl Cluster {
     }
 
     /// Waits until each auction shard is led by its preferred leader. A node that started late gets its leaderships by a
-    /// transfer some seconds later, and nodes are briefly not ready during a transfer.
+    /// transfer some seconds later.
     pub(crate) async fn wait_for_preferred_leaders(&self) {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -123,7 +140,7 @@ impl Cluster {
     }
 
     /// Three nodes' settings; nothing runs yet.
-    fn founded(more: &str, segment_bytes: u64) -> Cluster {
+    pub(crate) fn founded(more: &str, segment_bytes: u64) -> Cluster {
         let dir = tempfile::tempdir().unwrap();
         let media: String = more
             .lines()
@@ -209,7 +226,7 @@ impl Cluster {
     }
 
     /// Writes the settings of one more node; `cluster`: how it comes to have one.
-    fn add(&mut self, id: u64, zone: &str, cluster: &str, more: &str) {
+    pub(crate) fn add(&mut self, id: u64, zone: &str, cluster: &str, more: &str) {
         let ports = self.ports.take(4);
         let home = self.dir.path().join(format!("node{id}"));
         std::fs::create_dir_all(&home).unwrap();
@@ -261,9 +278,15 @@ impl Cluster {
         (node.http, node.grpc) = (format!("http://{http}"), grpc);
     }
 
-    /// Starts what is not running, and waits until all are ready.
-    pub(crate) async fn start_all(&mut self) {
-        for node in self.nodes.iter_mut().filter(|n| n.child.is_none()) {
+    /// Starts the nodes that are not running, without waiting for them.
+    pub(crate) fn spawn_all(&mut self) {
+        (0..self.nodes.len()).for_each(|place| self.spawn(place));
+    }
+
+    /// Starts one node unless it is running, without waiting for it.
+    pub(crate) fn spawn(&mut self, place: usize) {
+        let node = &mut self.nodes[place];
+        if node.child.is_none() {
             let log = std::fs::OpenOptions::new()
                 .create(true)
                 .append(true)
@@ -286,6 +309,11 @@ impl Cluster {
                 .unwrap();
             node.child = Some(child);
         }
+    }
+
+    /// Starts what is not running, and waits until all are ready.
+    pub(crate) async fn start_all(&mut self) {
+        self.spawn_all();
         let http = client::tls::http().build().unwrap();
         let until = Instant::now() + PATIENCE;
         for i in 0..self.nodes.len() {

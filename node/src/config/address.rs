@@ -1,0 +1,18 @@
+//! Classifies advertised addresses, given as `HOST:PORT` or as a URL, without resolving them.
+
+use std::net::IpAddr;
+use tonic::transport::Uri;
+
+fn host(address: &str) -> Option<String> {
+    let uri: Uri = address.parse().ok()?;
+    Some(uri.host()?.trim_matches(['[', ']']).to_owned())
+}
+
+/// Whether the host is `0.0.0.0` or `::`. Dialing it reaches the caller's own machine.
+pub(crate) fn is_wildcard(address: &str) -> bool {
+    host(address).is_some_and(|host| host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()))
+}
+
+pub(super) fn is_loopback(address: &str) -> bool {
+    host(address).is_some_and(|host| host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback()))
+}

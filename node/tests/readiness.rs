@@ -1,0 +1,79 @@
+//! `/readyz` across leadership transfers, quorum loss and decommissioning.
+
+use crate::common::{Cluster, PATIENCE, SHARDS, STEADY, admin_json, run_admin, wait_for_readyz};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use tokio::{net::TcpListener, time::timeout};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_stay_ready_during_leadership_transfers() {
+    let cluster = Cluster::start(STEADY).await;
+    cluster.wait_for_preferred_leaders().await;
+    let done = Arc::new(AtomicBool::new(false));
+    let probes = cluster.nodes.iter().map(|node| {
+        let (url, done) = (format!("{}/readyz", node.http), done.clone());
+        let http = client::tls::http().build().unwrap();
+        tokio::spawn(async move {
+            while !done.load(Ordering::Relaxed) {
+                let response = http.get(&url).send().await.unwrap();
+                assert_eq!(response.status(), 200, "{:?}", response.text().await);
+                tokio::time::sleep(Duration::from_millis(2)).await;
+            }
+        })
+    });
+    let probes: Vec<_> = probes.collect();
+    for shard in 1..=SHARDS {
+        admin_json(&cluster.nodes[0], &["shard", "transfer-leader", &shard.to_string()]);
+    }
+    done.store(true, Ordering::Relaxed);
+    for probe in probes {
+        probe.await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_without_a_quorum_becomes_unready() {
+    let mut cluster = Cluster::start("").await;
+    cluster.kill(&[1, 2]);
+    wait_for_readyz(&cluster.nodes[0], 503, "knows no leader").await;
+}
+
+/// Three nodes, and a fourth that holds no replicas.
+async fn cluster_with_a_drained_node() -> Cluster {
+    let mut cluster = Cluster::start("").await;
+    admin_json(&cluster.nodes[0], &["pause"]);
+    cluster.admit(4, "d").await;
+    admin_json(&cluster.nodes[0], &["node", "drain", "4"]);
+    admin_json(&cluster.nodes[0], &["go"]);
+    cluster
+}
+
+fn decommission_node_4(cluster: &Cluster) {
+    let (code, _, stderr) = run_admin(&cluster.nodes[0], &["node", "decommission", "4", "--wait"]);
+    assert_eq!(code, 0, "{stderr}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_decommissioned_node_is_unready() {
+    let cluster = cluster_with_a_drained_node().await;
+    decommission_node_4(&cluster);
+    wait_for_readyz(&cluster.nodes[3], 503, "decommissioned").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_decommissioned_while_down_is_not_dialed_and_restarts_unready() {
+    let mut cluster = cluster_with_a_drained_node().await;
+    cluster.kill(&[3]);
+    let successor = TcpListener::bind(&cluster.nodes[3].grpc).await.unwrap();
+    timeout(PATIENCE, successor.accept()).await.unwrap().unwrap();
+    decommission_node_4(&cluster);
+    // Peers redial a member many times a second.
+    let deadline = Instant::now() + PATIENCE;
+    while timeout(Duration::from_secs(3), successor.accept()).await.is_ok() {
+        assert!(Instant::now() < deadline, "peers still dial the decommissioned node");
+    }
+    drop(successor);
+    cluster.spawn_all();
+    wait_for_readyz(&cluster.nodes[3], 503, "decommissioned").await;
+}
