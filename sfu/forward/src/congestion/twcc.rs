@@ -22,7 +22,7 @@ pub const REFERENCE_PERIOD_US: i64 = (1 << 24) * 64_000;
 pub struct Feedback {
     /// Transport-wide sequence number of the first packet.
     pub first: u16,
-    /// Arrival time of each packet (µs on the receiver's clock, modulo [`REFERENCE_PERIOD_US`]), or `None` if not received.
+    /// Arrival times (µs on the receiver's clock, modulo [`REFERENCE_PERIOD_US`]), or `None` if not received.
     pub arrivals: Vec<Option<i64>>,
 }
 
