@@ -125,7 +125,7 @@ async fn parent_failure_loses_no_packet_and_needs_no_keyframe() {
         requests.0 > 0,
         "the tap sees the keyframe request at the start of the stream"
     );
-    let killed = Instant::current();
+    let killed = Instant::now();
     cluster.network.kill(root).await;
     let seen = more_frames(&viewer, 60).await;
     let (gaps, pause) = gaps_and_pause(&log, killed);
@@ -152,7 +152,7 @@ async fn children_leave_a_draining_parent_without_loss() {
     let (viewer, log) = cluster.view(leaf, ViewerOptions::default());
     more_frames(&viewer, 40).await;
     let requests = (cluster.keyframe_requests(), cluster.network.keyframe_requests());
-    let notified = Instant::current();
+    let notified = Instant::now();
     cluster.node(root).media.begin_drain();
     within("the root's children to leave", async {
         while cluster
@@ -166,14 +166,11 @@ async fn children_leave_a_draining_parent_without_loss() {
         }
     })
     .await;
-    eprintln!(
-        "root retired: it carried nothing any more after {:?}",
-        notified.elapsed()
-    );
+    eprintln!("root drained after {:?}", notified.elapsed());
     cluster.node(root).stop().await;
     let seen = more_frames(&viewer, 20).await;
     let (gaps, pause) = gaps_and_pause(&log, notified);
-    eprintln!("root retired: {pause:?} without a packet");
+    eprintln!("root drained: {pause:?} without a packet");
     assert_eq!(gaps, BTreeSet::new(), "no video packet is missing");
     assert_eq!((seen.connections, seen.missing), (1, 0), "{seen:?}");
     assert_eq!(
@@ -317,7 +314,7 @@ async fn viewers_stay_connected_when_the_sellers_node_dies() {
         notified.for_each(|other| other.media.set_origin("bowl", Some((node, stream))));
     };
     set_origin(&cluster, 1, &first);
-    let killed = Instant::current();
+    let killed = Instant::now();
     cluster.network.kill(1).await;
     signal.signals[0].cut();
     let second = cluster.nodes[root as usize - 1].up().await;

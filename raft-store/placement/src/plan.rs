@@ -15,8 +15,8 @@
 mod seal;
 
 use crate::{
-    Change, ClusterMap, Node, NodeId, Override, Refusal, ReplicaId, Rules, ShardId, Standing, Step, TEXT_MAX, WEIGHT_MAX, Wish,
-    overrides::OVERRIDES_MAX, place::wanted, rank::rank,
+    Change, ClusterMap, Node, NodeId, Override, Refusal, ReplicaId, Rules, ShardId, Standing, Step, TEXT_MAX,
+    WEIGHT_MAX, Wish, overrides::OVERRIDES_MAX, place::wanted, rank::rank,
 };
 use std::collections::{BTreeMap, BTreeSet};
 

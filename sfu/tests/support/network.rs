@@ -138,8 +138,8 @@ impl Network {
         let down = Proxy::start_seen_by(child.1, (there, there), seed, Arc::new(down));
         let up = Proxy::start_seen_by(parent.1, (back, back), !seed, Arc::new(up));
         let link = Link {
-            down: down.await.expect("a line"),
-            up: up.await.expect("a line"),
+            down: down.await.expect("a proxy"),
+            up: up.await.expect("a proxy"),
             flow,
         };
         let ends = (link.down.address, link.up.address);
@@ -272,7 +272,7 @@ impl Signal for CapturingSignal {
             move |heading, bytes: &[u8]| capture.lock().unwrap().extend(CapturedPacket::read(heading, bytes));
         let clear = Weather::default();
         let proxy = Proxy::start_seen_by(target, (clear, clear), 0, Arc::new(observer)).await;
-        let proxy = proxy.expect("a wire");
+        let proxy = proxy.expect("a proxy");
         let answer = answer.replace(&port.to_string(), &proxy.address.port().to_string());
         self.proxies.lock().unwrap().push(proxy);
         Ok((answer, session))
