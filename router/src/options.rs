@@ -150,6 +150,8 @@ pub struct Options {
     /// WebSocket: period over which a drain spreads its closes.
     pub drain_ms: u64,
 
+    /// Memory for the caches of verified tokens, auction index updates, names and summaries of finished auctions.
+    pub cache_bytes: usize,
     /// Maximum open rooms.
     pub rooms_max: usize,
     /// Events that a room buffers for resuming viewers.
@@ -246,6 +248,7 @@ impl Default for Options {
             silence_ms: 50_000,
             send_ms: 10_000,
             drain_ms: 2_000,
+            cache_bytes: 32 << 20,
             rooms_max: 10_000,
             room_ring: 1_024,
             recent_max: 50,

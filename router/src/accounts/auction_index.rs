@@ -9,7 +9,11 @@
 //! sends it again.
 
 use super::name_cache::is_registered;
-use crate::{edge::AppState, metrics, util::bounded::make_room};
+use crate::{
+    edge::AppState,
+    metrics,
+    util::bounded::{CacheCapacity, make_room},
+};
 use auction::{
     AuctionId, Id,
     people::{Ties, Wish},
@@ -23,8 +27,6 @@ use std::{
 use tokio::sync::mpsc;
 
 const QUEUE_CAPACITY: usize = 4_096;
-/// Size of the deduplication cache.
-const SAID_MAX: usize = 100_000;
 const MAX_ATTEMPTS: u32 = 5;
 
 type IndexUpdate = (Id, AuctionId, Ties);
@@ -48,7 +50,7 @@ impl AppState {
             if sent.get(&key).is_some_and(|ties| ties.any(tie)) {
                 return;
             }
-            make_room(&mut sent, SAID_MAX, |_| false);
+            make_room(&mut sent, CacheCapacity::of(self.options.cache_bytes).ties, |_| false);
             let earlier = sent.get(&key).map_or(0, |ties| ties.0);
             sent.insert(key.clone(), Ties(earlier | tie.0));
         }

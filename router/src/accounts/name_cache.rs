@@ -1,6 +1,10 @@
 //! A TTL cache of registered users' display names, filled from the accounts' shards.
 
-use crate::{edge::AppState, http::problem::Problem, util::bounded::make_room};
+use crate::{
+    edge::AppState,
+    http::problem::Problem,
+    util::bounded::{CacheCapacity, make_room},
+};
 use auction::{Id, people::Wish};
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
@@ -12,7 +16,6 @@ use std::{
 };
 
 const TTL: Duration = Duration::from_secs(300);
-const KNOWN_MAX: usize = 20_000;
 const MAX_CONCURRENT_LOOKUPS: usize = 8;
 
 struct CachedName {
@@ -31,9 +34,9 @@ impl NameCache {
         Some(cached.name.clone())
     }
 
-    fn insert(&self, id: &Id, name: Option<String>) {
+    fn insert(&self, id: &Id, name: Option<String>, capacity: usize) {
         let mut names = self.0.lock();
-        make_room(&mut names, KNOWN_MAX, |cached| cached.at.elapsed() < TTL);
+        make_room(&mut names, capacity, |cached| cached.at.elapsed() < TTL);
         let at = Instant::now();
         names.insert(id.clone(), CachedName { name, at });
     }
@@ -59,7 +62,7 @@ impl AppState {
             Err(Problem { code: "no_account", .. }) => None,
             Err(problem) => return Err(problem),
         };
-        self.names.insert(id, name.clone());
+        self.renamed(id, name.clone());
         Ok(name)
     }
 
@@ -77,6 +80,7 @@ impl AppState {
 
     /// Caches a new name, or `None` for a deleted account. Other edges see the change when their entry expires.
     pub(crate) fn renamed(&self, id: &Id, name: Option<String>) {
-        self.names.insert(id, name);
+        let capacity = CacheCapacity::of(self.options.cache_bytes).names;
+        self.names.insert(id, name, capacity);
     }
 }

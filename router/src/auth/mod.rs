@@ -21,7 +21,7 @@ mod stream_key;
 
 use crate::{
     options::{Options, Secret},
-    util::bounded::make_room,
+    util::bounded::{CacheCapacity, make_room},
 };
 use arc_swap::ArcSwap;
 use auction::{Actor, AuctionId, Id, Rights};
@@ -37,8 +37,6 @@ use std::time::{SystemTime, UNIX_EPOCH};
 const AUDIENCE: &str = "rushroom";
 /// Longer tokens are rejected unparsed. Real ones take a few hundred bytes.
 const TOKEN_MAX: usize = 2_048;
-/// Capacity of the cache of verified tokens, about 10 MB.
-const KNOWN_MAX: usize = 20_000;
 
 /// An authenticated user.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -170,6 +168,7 @@ pub struct Tokens {
     /// Replaced as a whole, so that a rotation also clears the cache of verified tokens.
     ring: ArcSwap<KeyRing>,
     ttl_ms: u64,
+    cache_capacity: usize,
     revocations: revocation::RevocationList,
 }
 
@@ -188,6 +187,7 @@ impl Tokens {
         Tokens {
             ring: ArcSwap::from_pointee(KeyRing::of(&options.secrets())),
             ttl_ms: options.token_ttl_ms,
+            cache_capacity: CacheCapacity::of(options.cache_bytes).tokens,
             revocations: revocation::RevocationList::default(),
         }
     }
@@ -282,7 +282,7 @@ impl Tokens {
             _ => return Err(TokenError::StreamKey),
         };
         let mut known = ring.verified.lock();
-        make_room(&mut known, KNOWN_MAX, |user| user.expires_at_ms > wall_ms());
+        make_room(&mut known, self.cache_capacity, |user| user.expires_at_ms > wall_ms());
         known.insert(token.into(), user.clone());
         Ok(user)
     }

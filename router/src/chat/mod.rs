@@ -11,6 +11,7 @@
 //! settings travel in the message stream as [`ChatEvent`]s. Edges also report reactions and viewer counts here, and
 //! the leader broadcasts the totals.
 
+mod evict;
 mod history_cache;
 pub(crate) mod moderation;
 pub mod word_filter;
@@ -26,7 +27,7 @@ use parking_lot::Mutex;
 use std::{
     collections::{HashMap, VecDeque},
     sync::Arc,
-    time::Instant,
+    time::{Duration, Instant},
 };
 use tokio::sync::broadcast;
 use tokio_stream::wrappers::BroadcastStream;
@@ -288,6 +289,8 @@ struct OpenChat {
     felt: ReactionCounts,
     presence: PresenceTally,
     lines: broadcast::Sender<ChatLine>,
+    /// Since when it has had no subscriber, from `ChatRegistry::started`. While it is set, `lines` has a buffer of one.
+    idle_since: Option<Duration>,
 }
 
 /// The chat rooms of the auctions that this node leads, with their subscribers. Cheap to clone.
@@ -394,6 +397,9 @@ impl ChatRegistry {
         let Some(chat) = self.open_room(&mut chats, auction, epoch) else {
             return stream::empty().boxed();
         };
+        if chat.idle_since.take().is_some() {
+            chat.lines = broadcast::channel(self.limits.follower_lag).0;
+        }
         // Do both under the lock, so that no message falls between the history and the subscription.
         let history = chat.room.after(after);
         let next = BroadcastStream::new(chat.lines.subscribe());
@@ -441,7 +447,8 @@ impl ChatRegistry {
             room: ChatRoom::new(epoch, limits),
             felt: ReactionCounts::default(),
             presence: PresenceTally::default(),
-            lines: broadcast::channel(limits.follower_lag).0,
+            lines: broadcast::channel(1).0,
+            idle_since: Some(self.started.elapsed()),
         }))
     }
 }

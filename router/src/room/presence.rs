@@ -9,7 +9,7 @@ use placement::NodeId;
 use std::collections::HashMap;
 
 /// Number of registers. The standard error is about 3%, and small counts are nearly exact.
-const REGISTERS: usize = 1_024;
+pub(crate) const REGISTERS: usize = 1_024;
 
 /// An edge's report of its viewers of one auction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -6,7 +6,13 @@
 //! its place.
 
 use super::{active_cache, handlers::archive_unavailable};
-use crate::{edge::AppState, history::records, http::problem::Problem, ports::Freshness, util::bounded::make_room};
+use crate::{
+    edge::AppState,
+    history::records,
+    http::problem::Problem,
+    ports::Freshness,
+    util::bounded::{CacheCapacity, make_room},
+};
 use archive::{Archive, Entry, Place};
 use auction::{Id, Phase};
 use futures_util::future::{join_all, try_join_all};
@@ -16,9 +22,6 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-
-/// Capacity of the cache of closed auctions from other nodes.
-const BODIES: usize = 1_000;
 
 /// A batch of list rows, newest first.
 pub(crate) struct RowBatch {
@@ -194,7 +197,8 @@ impl<'s> ListReader<'s> {
         let body = is_closed.then(|| records::auction(&view, shard.0))?;
         // Closed auctions are immutable and safe to cache.
         let mut bodies = bodies.lock();
-        make_room(&mut bodies, BODIES, |_| false);
+        let capacity = CacheCapacity::of(self.state.options.cache_bytes).summaries;
+        make_room(&mut bodies, capacity, |_| false);
         bodies.insert(auction.to_owned(), body.clone());
         Some(body)
     }
