@@ -92,9 +92,9 @@ mod tests {
         let other = signed.replacen("x.1", "x.2", 1);
         for (case, by, purpose, text) in [
             ("another text", &ours, "a", other.as_str()),
-            ("another use", &ours, "b", &sealed),
-            ("another cluster", &signer(b"theirs", &[]), "a", &sealed),
-            ("cut", &ours, "a", &sealed[..sealed.len() - 1]),
+            ("another use", &ours, "b", &signed),
+            ("another cluster", &signer(b"theirs", &[]), "a", &signed),
+            ("cut", &ours, "a", &signed[..signed.len() - 1]),
             ("no seal", &ours, "a", "x.1"),
             ("empty", &ours, "a", ""),
         ] {

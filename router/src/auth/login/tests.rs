@@ -364,7 +364,7 @@ async fn key_refresh_is_throttled_and_cached_keys_stay_valid() {
         let counted = requests.clone();
         mock.responses.lock().keys = Arc::new(move || {
             counted.fetch_add(1, Ordering::Relaxed);
-            fetch_json()
+            answer()
         });
         // The first refresh is triggered by an unknown key, the second also by expiry.
         for seconds in [10, 3_600] {
