@@ -150,7 +150,7 @@ pub struct Options {
     /// WebSocket: period over which a drain spreads its closes.
     pub drain_ms: u64,
 
-    /// Memory for the caches of verified tokens, account index entries, names and summaries of finished auctions.
+    /// Memory for the caches of verified tokens, auction index updates, names and summaries of finished auctions.
     pub cache_bytes: usize,
     /// Maximum open rooms.
     pub rooms_max: usize,

@@ -9,7 +9,11 @@
 //! sends it again.
 
 use super::name_cache::is_registered;
-use crate::{edge::AppState, metrics, util::bounded::{CacheCapacity, make_room}};
+use crate::{
+    edge::AppState,
+    metrics,
+    util::bounded::{CacheCapacity, make_room},
+};
 use auction::{
     AuctionId, Id,
     people::{Ties, Wish},
@@ -46,8 +50,7 @@ impl AppState {
             if sent.get(&key).is_some_and(|ties| ties.any(tie)) {
                 return;
             }
-            let capacity = CacheCapacity::of(self.options.cache_bytes).index_entries;
-            make_room(&mut sent, capacity, |_| false);
+            make_room(&mut sent, CacheCapacity::of(self.options.cache_bytes).ties, |_| false);
             let earlier = sent.get(&key).map_or(0, |ties| ties.0);
             sent.insert(key.clone(), Ties(earlier | tie.0));
         }

@@ -1,6 +1,10 @@
 //! A TTL cache of registered users' display names, filled from the accounts' shards.
 
-use crate::{edge::AppState, http::problem::Problem, util::bounded::{CacheCapacity, make_room}};
+use crate::{
+    edge::AppState,
+    http::problem::Problem,
+    util::bounded::{CacheCapacity, make_room},
+};
 use auction::{Id, people::Wish};
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;

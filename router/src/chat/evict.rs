@@ -14,7 +14,10 @@ impl OpenChat {
     fn memory_bytes(&self) -> usize {
         let room = &self.room;
         let text: usize = room.lines.iter().map(|line| line.name.len() + line.text.len()).sum();
-        CHAT_OVERHEAD_BYTES + room.lines.capacity() * size_of::<ChatLine>() + text + room.sent_times.len() * SENDER_BYTES
+        CHAT_OVERHEAD_BYTES
+            + room.lines.capacity() * size_of::<ChatLine>()
+            + text
+            + room.sent_times.len() * SENDER_BYTES
     }
 }
 

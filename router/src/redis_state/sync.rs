@@ -123,7 +123,7 @@ async fn sync_viewers(state: &Arc<AppState>) {
             let all = state.redis.sync_viewers(&room.id, (me, here), nodes, &came).await;
             match all {
                 Some(ViewerCounts { viewers, came }) => {
-                    room.set_remote_counts(viewers.saturating_sub(here as u64), came)
+                    room.set_remote_counts(viewers.saturating_sub(here as u64), came);
                 }
                 // Report them in the next round.
                 None => came.iter().for_each(|who| room.add_viewer(*who)),

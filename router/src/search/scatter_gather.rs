@@ -6,7 +6,13 @@
 //! its place.
 
 use super::{active_cache, handlers::archive_unavailable};
-use crate::{edge::AppState, history::records, http::problem::Problem, ports::Freshness, util::bounded::{CacheCapacity, make_room}};
+use crate::{
+    edge::AppState,
+    history::records,
+    http::problem::Problem,
+    ports::Freshness,
+    util::bounded::{CacheCapacity, make_room},
+};
 use archive::{Archive, Entry, Place};
 use auction::{Id, Phase};
 use futures_util::future::{join_all, try_join_all};
@@ -16,7 +22,6 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-
 
 /// A batch of list rows, newest first.
 pub(crate) struct RowBatch {

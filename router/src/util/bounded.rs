@@ -5,7 +5,7 @@ use std::{collections::HashMap, hash::Hash};
 /// The capacity of each edge cache in entries.
 pub(crate) struct CacheCapacity {
     pub(crate) tokens: usize,
-    pub(crate) index_entries: usize,
+    pub(crate) ties: usize,
     pub(crate) names: usize,
     pub(crate) summaries: usize,
 }
@@ -15,7 +15,7 @@ impl CacheCapacity {
     pub(crate) fn of(bytes: usize) -> CacheCapacity {
         CacheCapacity {
             tokens: bytes / 2 / 800,
-            index_entries: bytes / 4 / 128,
+            ties: bytes / 4 / 128,
             names: bytes / 8 / 200,
             summaries: bytes / 8 / 4_096,
         }
