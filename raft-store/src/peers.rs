@@ -130,6 +130,10 @@ impl Peers {
         self.addresses.write().extend(addresses);
     }
 
+    pub(crate) fn address_of(&self, node: NodeId) -> Option<String> {
+        self.addresses.read().get(&node).cloned()
+    }
+
     /// Sends a request; the answer comes through `Calling`.
     pub(crate) fn call(
         self: &std::sync::Arc<Self>,

@@ -47,7 +47,7 @@ impl Run<'_> {
             if running == Some(&lost) {
                 self.map.steering.watchers.remove(&node);
                 self.news(format!("node {} is back with its previous data directory", node.0));
-            } else if running == Some(&fresh) && stays && !self.loaded(node) {
+            } else if running == Some(&fresh) && stays && !self.loaded(META, node) {
                 let reason = format!("node {} lost its data", node.0);
                 return self.insert(META, Some((node, lost)), Some((node, fresh)), None, reason);
             }
