@@ -12,6 +12,7 @@
 //! - `goods`: how fast a file of an item comes in, and how soon a photo can be seen.
 //! - `history`: what finished auctions cost the shard that has them.
 //! - `idle`: what shards cost that nobody uses.
+//! - `memory`: resident memory as finished auctions accumulate.
 //! - `peers`: `bids` beside etcd and a Redis job queue, by turns.
 //! - `reads`: lists, single auctions and their events at a set rate.
 //! - `sides`: whether bids feel it when Redis, Cassandra, the store of pictures or a sign-in provider hangs or dies.
@@ -33,6 +34,7 @@ mod history;
 mod idle;
 mod join;
 mod media;
+mod memory;
 mod peers;
 mod reads;
 mod service;
@@ -53,6 +55,7 @@ pub(crate) use history::{HistoryOptions, history};
 pub(crate) use idle::{IdleOptions, idle};
 pub(crate) use join::{JoinOptions, join};
 pub(crate) use media::{MediaOptions, media};
+pub(crate) use memory::{MemoryOptions, memory};
 pub(crate) use peers::{PeersOptions, peers};
 pub(crate) use reads::{ReadsOptions, reads};
 pub(crate) use sides::{SidesOptions, sides};

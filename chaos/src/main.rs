@@ -112,6 +112,8 @@ enum Bench {
     History(bench::HistoryOptions),
     /// What shards cost that nobody uses: CPU of three nodes, memory of each.
     Idle(bench::IdleOptions),
+    /// Resident memory of a node after 10,000 and 100,000 finished auctions, and its growth per auction.
+    Memory(bench::MemoryOptions),
     /// Ours beside etcd and a Redis job queue: interleaved rounds, medians, ratios. Start it with `make bench-peers`.
     Peers(bench::PeersOptions),
     /// Reads of auctions, lists and events at a set rate.
@@ -167,7 +169,10 @@ fn is_to_be_measured() -> anyhow::Result<()> {
 }
 
 fn bench(what: &Bench, out: &mut String) -> anyhow::Result<check::Status> {
-    is_to_be_measured()?;
+    // Heap sizes do not depend on the optimisation level.
+    if !matches!(what, Bench::Memory(_)) {
+        is_to_be_measured()?;
+    }
     let figures = match what {
         Bench::Core { commands, seed } => bench::core(*commands, *seed),
         Bench::Archive(options) => wait(bench::archive(options)),
@@ -181,6 +186,7 @@ fn bench(what: &Bench, out: &mut String) -> anyhow::Result<check::Status> {
         Bench::Goods(options) => wait(bench::goods(options)),
         Bench::History(options) => wait(bench::history(options)),
         Bench::Idle(options) => wait(bench::idle(options)),
+        Bench::Memory(options) => wait(bench::memory(options)),
         Bench::Peers(options) => wait(bench::peers(options)),
         Bench::Reads(options) => wait(bench::reads(options)),
         Bench::Sides(options) => wait(bench::sides(options)),

@@ -30,6 +30,7 @@
 
 mod above;
 mod answer;
+mod cache;
 pub(crate) mod pager;
 mod record;
 pub(crate) mod salvage;
@@ -43,9 +44,10 @@ use crate::{
 pub(crate) use answer::Lies;
 use auction::{AuctionId, AuctionParts, AuctionView, Cold, Event, Settled, Sum};
 use bytes::Bytes;
+use cache::AuctionCache;
 use parking_lot::Mutex;
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::BTreeMap,
     io,
     ops::Bound,
     path::{Path, PathBuf},
@@ -58,8 +60,6 @@ const VERSION: u32 = 1;
 const ENTRY: usize = 128;
 /// Bytes before the first record.
 pub(crate) const HEAD: u64 = 16;
-/// Whole auctions that were read last, and are kept for whoever asks again.
-const RECENT: usize = 8;
 /// Entries of the index that are read at once.
 const AT_ONCE: usize = 2_048;
 
@@ -154,7 +154,7 @@ struct Inner<F> {
     /// Bytes of the file of records.
     end: u64,
     ids: BTreeMap<AuctionId, u64>,
-    recent: VecDeque<Arc<Settled>>,
+    cache: AuctionCache,
     /// The files may go on above `count`, from before the last start, and nobody has looked.
     above: bool,
     /// Nothing is written any more.
@@ -258,7 +258,7 @@ where
                 durable: 0,
                 end: HEAD,
                 ids: BTreeMap::new(),
-                recent: VecDeque::new(),
+                cache: AuctionCache::default(),
                 above: false,
                 sick: None,
             }),
@@ -641,17 +641,20 @@ where
 
     /// An auction, whole. Blocks.
     pub(crate) fn load(&self, number: u64) -> io::Result<Arc<Settled>> {
-        let known = self.inner.lock().recent.iter().find(|s| s.number() == number).cloned();
+        let known = self.inner.lock().cache.get(number);
         if let Some(known) = known {
             return Ok(known);
         }
-        let settled = Arc::new(self.checked(number)?.1);
-        let mut inner = self.inner.lock();
-        if inner.recent.len() >= RECENT {
-            inner.recent.pop_front();
-        }
-        inner.recent.push_back(settled.clone());
+        let (record, settled) = self.checked(number)?;
+        let settled = Arc::new(settled);
+        self.inner.lock().cache.insert(settled.clone(), record.len());
         Ok(settled)
+    }
+
+    /// Shrinks the cache of `load` to `max_bytes`, except for auctions requested since the previous call.
+    pub(crate) fn trim_cache(&self, max_bytes: u64) {
+        let evicted = self.inner.lock().cache.trim(max_bytes);
+        drop(evicted);
     }
 
     /// An auction as plain values, for whoever wants all of them once. Blocks.

@@ -7,9 +7,15 @@
 //! When too many segments pile up, the groups that still live in the oldest are asked to leave it: one with little log
 //! writes it again at the end, one with much makes a snapshot and keeps nothing behind it.
 //!
+//! Live entries are in memory, so the logs of all groups also share a memory budget (`budget`). The same poll trims the
+//! caches of cold auctions.
+//!
 //! Deliberately absent: haste. It looks once a second; bounds are about space, not about moments.
 
-use crate::{group::Group, options::RaftOptions, wal::Wal};
+mod budget;
+
+use crate::{group::Group, metrics, options::RaftOptions, snapshot::SnapshotFile, wal::Wal};
+use budget::{Compaction, LogSize};
 use openraft::async_runtime::watch::WatchReceiver;
 use std::{collections::BTreeMap, sync::Arc, time::Duration, time::Instant};
 
@@ -18,6 +24,9 @@ const LOOK: Duration = Duration::from_secs(1);
 
 /// A log up to this long is rewritten rather than covered by a snapshot.
 const REWRITE_MAX: u64 = 1024 * 1024;
+
+/// A log that is compacted for the memory budget keeps one part in this many for lagging followers.
+const TAIL_DIVISOR: u64 = 8;
 
 /// Looks after the groups of a node until it is aborted.
 pub(crate) async fn run(wal: Wal, options: RaftOptions, groups: impl Fn() -> Vec<Arc<Group>> + Send) {
@@ -31,11 +40,17 @@ pub(crate) async fn run(wal: Wal, options: RaftOptions, groups: impl Fn() -> Vec
         let mut one_aged = false;
         let mut groups = groups();
         groups.sort_by_key(|group| last.get(&group.shard.0).copied());
-        for group in groups {
+        let logs: Vec<LogSize> = groups.iter().map(|group| log_size(group)).collect();
+        metrics::log_memory(logs.iter().map(LogSize::memory_bytes).sum());
+        let snapshot_bytes = |at: usize| SnapshotFile::new(&groups[at].snapshots, groups[at].shard.0).bytes();
+        let steps = budget::plan(&logs, options.log_memory_bytes, snapshot_bytes);
+        for ((group, log), step) in groups.iter().zip(logs).zip(steps) {
+            let cache_share = options.cold_cache_bytes / groups.len() as u64;
+            group.replica.cold.trim_cache(cache_share);
             let pins = pinned.contains(&group.shard.0);
             let since = *last.entry(group.shard.0).or_insert_with(Instant::now);
             let aged = !one_aged && since.elapsed() >= options.snapshot_age;
-            if look_after(&group, &options, pins, aged).await {
+            if look_after(group, &options, log, step, pins, aged).await {
                 last.insert(group.shard.0, Instant::now());
                 one_aged |= aged;
             }
@@ -43,8 +58,30 @@ pub(crate) async fn run(wal: Wal, options: RaftOptions, groups: impl Fn() -> Vec
     }
 }
 
-/// One look at one group. True: it began a snapshot.
-async fn look_after(group: &Group, options: &RaftOptions, pins: bool, aged: bool) -> bool {
+fn log_size(group: &Group) -> LogSize {
+    let (snapshot, first, end) = {
+        let metrics = group.raft.data_metrics();
+        let metrics = metrics.borrow_watched();
+        let next_index = |id: &Option<crate::types::LogId>| id.map_or(0, |id| id.index + 1);
+        let snapshot = metrics.snapshot.map_or(0, |id| id.index);
+        (snapshot, next_index(&metrics.purged), next_index(&metrics.last_log))
+    };
+    LogSize {
+        entries: end.saturating_sub(first),
+        encoded_bytes: group.log.bytes(),
+        uncovered_bytes: group.log.bytes_after(snapshot),
+    }
+}
+
+/// Compacts one group's log if that is due. `step` is what the memory budget requires. Returns whether a snapshot began.
+async fn look_after(
+    group: &Group,
+    options: &RaftOptions,
+    log: LogSize,
+    step: Option<Compaction>,
+    pins: bool,
+    aged: bool,
+) -> bool {
     let (snapshot, applied, purged) = {
         let metrics = group.raft.data_metrics();
         let metrics = metrics.borrow_watched();
@@ -55,15 +92,19 @@ async fn look_after(group: &Group, options: &RaftOptions, pins: bool, aged: bool
             index(&metrics.purged),
         )
     };
-    let grown = group.log.bytes_after(snapshot.unwrap_or(0));
+    let grown = log.uncovered_bytes >= options.snapshot_bytes || step == Some(Compaction::Snapshot);
     let news = applied > snapshot;
     let crowded = pins && group.log.bytes() > REWRITE_MAX;
-    let begins = news && (grown >= options.snapshot_bytes || aged || crowded);
+    let begins = news && (grown || aged || crowded);
     // An error means that the group has stopped: `group` tells the host.
     if begins && group.raft.trigger().snapshot().await.is_err() {
         return false;
     }
-    let keep = if pins { 0 } else { options.keep_bytes };
+    let keep = match step {
+        _ if pins => 0,
+        Some(_) => options.keep_bytes.min(log.encoded_bytes / TAIL_DIVISOR),
+        None => options.keep_bytes,
+    };
     if let Some(snapshot) = snapshot
         && let Some(upto) = group.log.purgeable(snapshot, keep)
         && Some(upto) > purged

@@ -52,6 +52,7 @@ const SENT: &str = "rushroom_snapshot_sent_bytes_total";
 const RECEIVED: &str = "rushroom_snapshot_received_bytes_total";
 const RESUMED: &str = "rushroom_snapshot_resumed_total";
 const BROKEN: &str = "rushroom_snapshot_broken_total";
+const LOG_MEMORY: &str = "rushroom_raft_log_memory_bytes";
 const COLD: &str = "rushroom_cold_auctions";
 const COLD_BYTES: &str = "rushroom_cold_bytes";
 const PAGED_OUT: &str = "rushroom_cold_paged_out_auctions_total";
@@ -235,6 +236,7 @@ fn describe_cold() {
         Unit::Count,
         "Settled auctions of this node's replicas that lie on disk instead of in memory"
     );
+    describe_gauge!(LOG_MEMORY, Unit::Bytes, "Estimated memory of all Raft logs");
     describe_gauge!(COLD_BYTES, Unit::Bytes, "Bytes of their records");
     describe_counter!(PAGED_OUT, Unit::Count, "Settled auctions that left memory");
     describe_counter!(COLD_READS, Unit::Count, "Reads of auctions that aren't in memory");
@@ -585,6 +587,11 @@ pub fn snapshot_resumed() {
 /// A transfer broke off.
 pub fn snapshot_broken() {
     counter!(BROKEN).increment(1);
+}
+
+/// Records the estimated memory of this node's Raft logs.
+pub fn log_memory(bytes: u64) {
+    gauge!(LOG_MEMORY).set(bytes as f64);
 }
 
 /// So many settled auctions lie on this node's disk, in so many bytes.

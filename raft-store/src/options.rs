@@ -114,6 +114,10 @@ pub struct RaftOptions {
     pub cold_after: Duration,
     /// So many bytes of log stay behind a snapshot, for followers that lag a little.
     pub keep_bytes: u64,
+    /// Memory for the logs of all groups together. Above it, the largest logs are compacted early.
+    pub log_memory_bytes: u64,
+    /// Memory for decoded cold auctions, divided equally among the groups.
+    pub cold_cache_bytes: u64,
     /// Entries in one append to a follower.
     pub append_entries_max: u64,
     /// Bytes of entries in one append to a follower (one entry always goes).
@@ -166,6 +170,8 @@ impl Default for RaftOptions {
             snapshot_age: Duration::from_secs(3600),
             cold_after: Duration::from_secs(60),
             keep_bytes: 4 * 1024 * 1024,
+            log_memory_bytes: 64 * 1024 * 1024,
+            cold_cache_bytes: 16 * 1024 * 1024,
             append_entries_max: 256,
             append_bytes_max: 1024 * 1024,
             append_window: 32,

@@ -143,7 +143,8 @@ fn entry_to(entry: &LogEntry) -> pb::LogEntry {
 fn entry_from(proto: pb::LogEntry) -> Result<LogEntry, BadWire> {
     let payload = match need(proto.payload, "entry.payload")? {
         pb::log_entry::Payload::Blank(_) => LogPayload::Blank,
-        pb::log_entry::Payload::Normal(bytes) => LogPayload::Normal(Logged::read(bytes)?),
+        // Copied, because a slice would keep the whole receive buffer alive for as long as the entry is in the log.
+        pb::log_entry::Payload::Normal(bytes) => LogPayload::Normal(Logged::read(bytes.to_vec().into())?),
         pb::log_entry::Payload::Membership(membership) => LogPayload::Membership(membership_from(membership)?),
     };
     Ok(LogEntry {

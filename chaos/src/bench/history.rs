@@ -171,7 +171,7 @@ async fn today(pairs: Vec<Pair>, time: Duration) -> Result<u64> {
 }
 
 /// Waits until all nodes together have so many on disk: an entry of the index each, and one for its head.
-async fn on_disk(dir: &Path, many: u64) -> Result<()> {
+pub(super) async fn on_disk(dir: &Path, many: u64) -> Result<()> {
     let until = Instant::now() + FAILED;
     loop {
         let there: u64 = largest(dir, "cidx").map(|bytes| (bytes / 128).saturating_sub(1)).sum();

@@ -19,8 +19,10 @@ use router::chat::{ChatRefusal, Hall, Rules};
 use router::crowd::{Crowd, Others};
 use router::past;
 use router::ports::{ChatLine, ChatOrder, Chats, PortError};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use tokio::sync::watch;
+
+const EVICTION_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Chats, as reached from this node.
 #[derive(Clone)]
@@ -102,6 +104,16 @@ impl ChatPort {
     /// Closes the desks of shards that this node leads no longer.
     pub(crate) fn retain(&self) {
         self.hall.retain(|auction| self.epoch(self.shard(auction)).is_ok());
+    }
+
+    /// Keeps the chats without subscribers within `max_bytes`, until it is aborted.
+    pub(crate) async fn evict_idle(self, max_bytes: usize) {
+        // The chat rules of a cold auction are gone, and with them every way to add a message.
+        let is_finished = |auction: &AuctionId| self.local.house(self.shard(auction), auction).is_err();
+        loop {
+            tokio::time::sleep(EVICTION_INTERVAL).await;
+            self.hall.evict_idle(max_bytes, is_finished);
+        }
     }
 }
 

@@ -280,6 +280,8 @@ impl Auction {
         let mut next: Vec<(Id, Money)> = most.into_iter().map(|(who, amount)| (who.clone(), amount)).collect();
         next.sort_by(|a, b| b.1.cmp(&a.1).then_with(|| a.0.cmp(&b.0)));
         next.truncate(NEXT_MAX);
+        // An order keeps this allocation permanently.
+        next.shrink_to_fit();
         Some(Sale {
             seller: self.definition.seller.clone(),
             buyer: buyer.clone(),

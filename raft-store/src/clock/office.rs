@@ -467,6 +467,7 @@ impl<W> Office<W> {
             n: self.n,
             at,
             behind: self.behind(at, shard),
+            commands: Vec::with_capacity(taken.len()),
             ..Entry::default()
         };
         entry.holds = self.clock.take_holds();

@@ -595,3 +595,19 @@ fn what_can_be_read_of_a_damaged_replica_is_salvaged_and_the_rest_is_named() {
         file.set_len(file.metadata().unwrap().len() / 2).unwrap();
     });
 }
+
+#[test]
+fn loaded_auctions_are_cached_up_to_a_size() {
+    let all = all(&shard(3, 20));
+    let store = open(&SimDisk::default(), &Cold::default()).unwrap();
+    all.iter().for_each(|settled| store.append(settled).unwrap());
+    let loaded = [0, 1, 2].map(|number| Arc::downgrade(&store.load(number).unwrap()));
+    let cached = || loaded.each_ref().map(|auction| auction.strong_count() > 0);
+    store.trim_cache(0);
+    assert_eq!(cached(), [true; 3], "all were just requested");
+    store.trim_cache(u64::MAX);
+    assert_eq!(cached(), [true; 3]);
+    store.load(1).unwrap();
+    store.trim_cache(0);
+    assert_eq!(cached(), [false, true, false]);
+}

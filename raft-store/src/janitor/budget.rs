@@ -1,0 +1,86 @@
+//! Chooses the Raft logs to compact when all logs of a node together exceed `RaftOptions::log_memory_bytes`.
+//!
+//! The largest logs go first, which frees the most memory per snapshot. A log that is smaller than its group's last
+//! snapshot is not snapshotted, because that would write more than it frees.
+
+use std::cmp::Reverse;
+
+/// An entry is held both encoded and decoded. This is the size of both relative to the encoding.
+const DECODED_FACTOR: u64 = 4;
+/// The allocations of an entry that do not depend on its size.
+const ENTRY_OVERHEAD_BYTES: u64 = 256;
+
+/// The size of one group's log.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LogSize {
+    pub(super) entries: u64,
+    pub(super) encoded_bytes: u64,
+    /// The part of `encoded_bytes` that no snapshot covers.
+    pub(super) uncovered_bytes: u64,
+}
+
+impl LogSize {
+    /// An estimate of the heap that the log occupies.
+    pub(super) fn memory_bytes(&self) -> u64 {
+        self.encoded_bytes * DECODED_FACTOR + self.entries * ENTRY_OVERHEAD_BYTES
+    }
+}
+
+/// The next step that frees a log's memory.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Compaction {
+    /// Take a snapshot, so that a later poll can purge.
+    Snapshot,
+    /// Purge the entries that the existing snapshot covers.
+    Purge,
+}
+
+/// Returns the step for each of `logs`. `snapshot_bytes` gives the size of the last snapshot by position in `logs`.
+pub(super) fn plan(logs: &[LogSize], budget: u64, snapshot_bytes: impl Fn(usize) -> u64) -> Vec<Option<Compaction>> {
+    let mut steps = vec![None; logs.len()];
+    let mut total: u64 = logs.iter().map(LogSize::memory_bytes).sum();
+    let mut largest_first: Vec<_> = logs.iter().enumerate().collect();
+    largest_first.sort_by_key(|(_, log)| Reverse(log.memory_bytes()));
+    for (at, log) in largest_first {
+        if total <= budget {
+            break;
+        }
+        steps[at] = if log.uncovered_bytes < log.encoded_bytes / 2 {
+            Some(Compaction::Purge)
+        } else {
+            (log.memory_bytes() >= snapshot_bytes(at)).then_some(Compaction::Snapshot)
+        };
+        // A log that has to stay is exempt from the budget. Otherwise the small logs would be snapshotted at every poll.
+        total -= log.memory_bytes();
+    }
+    steps
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Compaction::{Purge, Snapshot};
+    use super::*;
+
+    fn log(memory_bytes: u64, uncovered_percent: u64) -> LogSize {
+        let encoded_bytes = memory_bytes / DECODED_FACTOR;
+        LogSize {
+            entries: 0,
+            encoded_bytes,
+            uncovered_bytes: encoded_bytes * uncovered_percent / 100,
+        }
+    }
+
+    #[test]
+    fn the_largest_logs_are_compacted_until_the_rest_fit() {
+        let logs = [log(400, 100), log(1_200, 100), log(800, 10)];
+        assert_eq!(plan(&logs, 2_400, |_| 0), [None, None, None]);
+        assert_eq!(plan(&logs, 2_399, |_| 0), [None, Some(Snapshot), None]);
+        assert_eq!(plan(&logs, 400, |_| 0), [None, Some(Snapshot), Some(Purge)]);
+    }
+
+    #[test]
+    fn a_log_smaller_than_its_snapshot_is_only_purged() {
+        let logs = [log(400, 100), log(1_200, 100), log(800, 10)];
+        assert_eq!(plan(&logs, 400, |at| [0, 5_000, 5_000][at]), [None, None, Some(Purge)]);
+    }
+}
