@@ -18,6 +18,7 @@ pub(crate) use availability::failover::{FailoverOptions, failover};
 pub(crate) use availability::maintenance::{DrainOptions, MoveOptions, drain, replica_move};
 pub(crate) use footprint::closed_auctions::{HistoryOptions, closed_auctions};
 pub(crate) use footprint::idle::{IdleOptions, idle};
+pub(crate) use footprint::memory::{MemoryOptions, memory};
 pub(crate) use throughput::auction_count::{AuctionCountOptions, auction_count};
 pub(crate) use throughput::baselines::{BaselinesOptions, baselines};
 pub(crate) use throughput::bids::{BidsOptions, bids};

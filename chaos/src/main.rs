@@ -116,6 +116,8 @@ enum Bench {
     History(bench::HistoryOptions),
     /// CPU and memory cost of idle shards.
     Idle(bench::IdleOptions),
+    /// Resident memory of a node after 10,000 and 100,000 finished auctions, and its growth per auction.
+    Memory(bench::MemoryOptions),
     /// Bid throughput compared with etcd and BullMQ. Run it with `make bench-peers`.
     #[command(alias = "peers")]
     Baselines(bench::BaselinesOptions),
@@ -176,7 +178,10 @@ fn ensure_release_build() -> anyhow::Result<()> {
 }
 
 fn bench(benchmark: &Bench, out: &mut String) -> anyhow::Result<check::Status> {
-    ensure_release_build()?;
+    // Heap sizes do not depend on the optimisation level.
+    if !matches!(benchmark, Bench::Memory(_)) {
+        ensure_release_build()?;
+    }
     let figures = match benchmark {
         Bench::Core { commands, seed } => bench::state_machine(*commands, *seed),
         Bench::Archive(options) => block_on(bench::archive(options)),
@@ -190,6 +195,7 @@ fn bench(benchmark: &Bench, out: &mut String) -> anyhow::Result<check::Status> {
         Bench::Uploads(options) => block_on(bench::uploads(options)),
         Bench::History(options) => block_on(bench::closed_auctions(options)),
         Bench::Idle(options) => block_on(bench::idle(options)),
+        Bench::Memory(options) => block_on(bench::memory(options)),
         Bench::Baselines(options) => block_on(bench::baselines(options)),
         Bench::Reads(options) => block_on(bench::reads(options)),
         Bench::DependencyOutage(options) => block_on(bench::dependency_outage(options)),

@@ -82,7 +82,7 @@ impl Readiness {
             };
             list.push(problem.says().to_owned());
         }
-        state.warnings.extend(self.edge.ails());
+        state.warnings.extend(self.edge.warnings());
         state
     }
 }

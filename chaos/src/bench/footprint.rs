@@ -2,3 +2,4 @@
 
 pub(super) mod closed_auctions;
 pub(super) mod idle;
+pub(super) mod memory;

@@ -63,7 +63,7 @@ fn archive(config: &Config) -> Result<()> {
 }
 
 fn redis(config: &Config) -> Result<()> {
-    let is_valid = config.redis_url.is_empty() || router::Commons::open(&config.redis_url).is_ok();
+    let is_valid = config.redis_url.is_empty() || router::RedisState::open(&config.redis_url).is_ok();
     ensure!(
         is_valid,
         "must be redis://HOST:PORT or rediss://HOST:PORT, or several separated by commas"

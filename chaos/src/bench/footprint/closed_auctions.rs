@@ -181,7 +181,7 @@ async fn bid_for(pairs: Vec<BidderPair>, time: Duration) -> Result<u64> {
 
 /// Waits until the nodes have `total` cold auctions between them. An index file has a header and one entry per auction,
 /// 128 bytes each.
-async fn wait_until_cold(dir: &Path, total: u64) -> Result<()> {
+pub(super) async fn wait_until_cold(dir: &Path, total: u64) -> Result<()> {
     let until = Instant::now() + TIMEOUT;
     loop {
         let cold: u64 = file_sizes(dir, "cidx")
