@@ -2,7 +2,7 @@
 
 use crate::support::{DirectSignal, Node, nodes, until};
 use client::media::{OnPicture, Viewer, ViewerOptions};
-use emulator::{Burst, Proxy, LinkProfile};
+use emulator::{Burst, LinkProfile, Proxy};
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

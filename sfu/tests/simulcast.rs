@@ -3,7 +3,7 @@
 
 use crate::support::simulcast::{LAYERS, SimulcastPublisher, SimulcastViewer, packets};
 use crate::support::{Node, nodes, within};
-use emulator::{Proxy, Rate, LinkProfile};
+use emulator::{LinkProfile, Proxy, Rate};
 use sfu::{LayerPreference, MediaError, Options, TonicControl};
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;

@@ -2,7 +2,7 @@
 
 use crate::support::{Node, connect_peers, until};
 use async_trait::async_trait;
-use emulator::{LinkStats, Proxy, LinkProfile};
+use emulator::{LinkProfile, LinkStats, Proxy};
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
 use sfu::{ControlError, Peer, RelayControl, TonicControl};
 use std::net::SocketAddr;
@@ -44,7 +44,9 @@ impl RelayControl for Link {
 }
 
 async fn proxy(target: SocketAddr, weather: LinkProfile, seed: u64) -> Proxy {
-    Proxy::start(target, weather, LinkProfile::default(), seed).await.unwrap()
+    Proxy::start(target, weather, LinkProfile::default(), seed)
+        .await
+        .unwrap()
 }
 
 /// Packet counts of one run.

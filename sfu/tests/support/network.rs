@@ -6,7 +6,7 @@
 use super::{DirectSignal, Node, port_of};
 use async_trait::async_trait;
 use client::media::{MediaClientError, Signal};
-use emulator::{Direction, Proxy, LinkProfile};
+use emulator::{Direction, LinkProfile, Proxy};
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
 use sfu::{ControlError, Options, Peer, RelayControl, TonicControl};
 use std::collections::{BTreeSet, HashMap};

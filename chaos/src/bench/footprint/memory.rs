@@ -4,7 +4,10 @@
 //! message. At each checkpoint the load stops, and memory is read once every auction is cold and its room has closed.
 //! The growth per auction is the slope between the last two checkpoints, so the caches must be full by the first of them.
 
-use crate::{bench::{SETUP_CONCURRENCY, start_cluster_with}, harness::resource_usage};
+use crate::{
+    bench::{SETUP_CONCURRENCY, start_cluster_with},
+    harness::resource_usage,
+};
 use anyhow::{Context, Result, ensure};
 use client::{Api, Notice, Notices, OrderStep, Role, Socket, SocketOptions, wire::NewAuction};
 use futures_util::{StreamExt as _, TryStreamExt as _, future::try_join_all, stream};
