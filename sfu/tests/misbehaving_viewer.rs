@@ -30,7 +30,7 @@ const CORRUPTIONS: [(&str, Corruption); 13] = [
     ("empty flight", |records, _| records.clear()),
     ("cut in half", |records, _| each(records, |r| r.truncate(r.len() / 2))),
     ("headers only", |records, _| {
-        each(records, |r| r.truncate(RECORD_HEADER))
+        each(records, |r| r.truncate(RECORD_HEADER));
     }),
     ("backwards", |records, _| records.reverse()),
     ("five times", |records, _| *records = vec![records.clone(); 5].concat()),

@@ -103,18 +103,18 @@ async fn layer_preference_caps_the_layer() {
         nodes[0]
             .media
             .set_layer_preference(&viewer.session, preference)
-            .unwrap()
+            .unwrap();
     };
-    set_layer_preference(LayerPreference::MaxHeight(200));
+    choose(LayerPreference::MaxHeight(200));
     let seen = viewer.until("the middle one", |seen| seen.height == 360).await;
     let from = seen.frames;
     let seen = viewer
         .until("three seconds of it", |seen| seen.frames >= from + 60)
         .await;
     assert_eq!(seen.height, 360, "{seen:?}");
-    set_layer_preference(LayerPreference::Layer("q".into()));
+    choose(LayerPreference::Layer("q".into()));
     viewer.until("the smallest", |seen| seen.height == 180).await;
-    set_layer_preference(LayerPreference::Best);
+    choose(LayerPreference::Best);
     let seen = viewer.until("the largest", |seen| seen.height == 720).await;
     assert!(seen.discontinuities.is_empty(), "{seen:?}");
     let stranger = nodes[0]

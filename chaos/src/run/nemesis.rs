@@ -100,7 +100,7 @@ async fn inject(
                 cluster,
                 settle,
             )
-            .await?
+            .await?;
         }
         _ => disrupt_and_restore(fault, &targets, cluster, api).await?,
     }

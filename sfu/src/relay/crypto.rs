@@ -334,7 +334,7 @@ mod tests {
             assert!(child.decrypt(&mut changed).is_none(), "byte {at}");
         }
         for end in 0..encrypted.len() {
-            assert!(child.decrypt(&mut encrypted[..end].to_vec()).is_none(), "cut to {role}");
+            assert!(child.decrypt(&mut encrypted[..end].to_vec()).is_none(), "cut to {end}");
         }
     }
 

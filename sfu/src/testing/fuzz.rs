@@ -182,7 +182,7 @@ fn frames() -> Vec<Vec<u8>> {
             stream,
             track,
             line,
-            downtracks: vec![3, 4],
+            legs: vec![3, 4],
         },
         Frame::Time { asked: 7, read: -8 },
     ];

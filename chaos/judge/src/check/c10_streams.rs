@@ -46,7 +46,7 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
     for (_, location, step) in &steps {
         match step {
             Step::Subscription(sub) => {
-                on_subscription(viewers.entry((sub.p, &sub.a)).or_default(), sub, *location, &mut out)
+                on_subscription(viewers.entry((sub.p, &sub.a)).or_default(), sub, *location, &mut out);
             }
             Step::ViewerEvent(evt) => {
                 out.judged += 1;

@@ -11,7 +11,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The keys that verify the cluster's tokens (RFC 7517). */
+        /** Get the public keys that verify the cluster's tokens (RFC 7517). */
         get: operations["getWellKnownJwksJson"];
         put?: never;
         post?: never;
@@ -28,7 +28,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** What people in office did: to the cluster, to accounts, to others' auctions and in their chats. For operators and auditors. */
+        /** List staff actions on the cluster, on accounts, and on other users' auctions and chats. For operators and auditors. */
         get: operations["getAdminAudit"];
         put?: never;
         post?: never;
@@ -47,7 +47,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Plans a change and, unless it is a dry run, stores it. 409 with the reason where it is refused. */
+        /** Plan a change to the cluster map and apply it, unless `dry_run` is set. Returns 409 with the reason if rejected. */
         post: operations["postAdminChanges"];
         delete?: never;
         options?: never;
@@ -62,7 +62,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The same as server-sent events, again whenever something changed. */
+        /** Stream the overview as server-sent events, one per change. */
         get: operations["getAdminEvents"];
         put?: never;
         post?: never;
@@ -81,7 +81,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Demo: stop a node's process as a crash would. */
+        /** Stop a node as if it had crashed. Demo mode only. */
         post: operations["postAdminNodeStop"];
         delete?: never;
         options?: never;
@@ -96,7 +96,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The map, who answers, who leads, what moves and what it waits for, history and audit. */
+        /** Get the cluster map, node liveness, leaders, moves in progress, history and audit entries. */
         get: operations["getAdminOverview"];
         put?: never;
         post?: never;
@@ -113,9 +113,9 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Anybody's account, for operators and auditors. */
+        /** Get any account. For operators and auditors. */
         get: operations["getAdminPeople"];
-        /** Gives roles to somebody and takes them away, or shuts them out. For operators; written down with who asked. */
+        /** Set an account's roles or ban it. For operators. Recorded in the audit log. */
         put: operations["putAdminPeople"];
         post?: never;
         delete?: never;
@@ -131,7 +131,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Why a shard lies where it lies. */
+        /** Explain a shard's placement. */
         get: operations["getAdminShard"];
         put?: never;
         post?: never;
@@ -149,8 +149,8 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * The state of a shard that this node leads, whole, hidden maxima too: for a backup. `dry_run`: only what it would be, and no
-         *     note in the audit. 409 with the leader where another node leads.
+         * Back up a shard that this node leads, including hidden maximum bids. `dry_run` returns only the metadata and writes
+         *     no audit entry. Returns 409 with the leader if another node leads the shard.
          */
         get: operations["getAdminShardImage"];
         put?: never;
@@ -170,7 +170,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Hands a shard's leadership over. 409 with the reason where it stays. */
+        /** Transfer a shard's leadership. Returns 409 with the reason if rejected. */
         post: operations["postAdminShardLeader"];
         delete?: never;
         options?: never;
@@ -188,8 +188,9 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * An image back into its shard, founded anew on this node: proven first, then the shard is closed everywhere; other nodes
-         *     follow by themselves. `force`: why what the shard has may be given up. 409 with the reason where it is refused.
+         * Restore a shard from a backup on this node. The backup is verified before the shard goes offline on all nodes, which
+         *     then catch up automatically. `force` gives the reason for discarding the current state. Returns 409 with the reason
+         *     if rejected.
          */
         post: operations["postAdminShardRestore"];
         delete?: never;
@@ -208,9 +209,9 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * A shard whose majority is lost for good, founded anew from what this node's replica has. Without `force` nothing is done
-         *     but told what is left. Auctions that are over and can't be read there are named (`unreadable`), and given up only with
-         *     `give_up_unreadable`.
+         * Recover a shard that has permanently lost its majority, from this node's replica. Without `force`, it only reports
+         *     the surviving state. Closed auctions that are unreadable on this node are listed in `unreadable` and are dropped
+         *     only with `give_up_unreadable`.
          */
         post: operations["postAdminShardUnsafeRecover"];
         delete?: never;
@@ -226,7 +227,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Which builds run, and up to which cluster version they know. */
+        /** List the nodes' builds and the highest cluster version that each supports. */
         get: operations["getAdminVersions"];
         put?: never;
         post?: never;
@@ -243,7 +244,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Pictures and films that aren't ready yet, and those that were tried too often. For operators and auditors. */
+        /** List unfinished and failed media jobs. For operators and auditors. */
         get: operations["getAdminWork"];
         put?: never;
         post?: never;
@@ -262,7 +263,10 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Has what was given up tried anew, as often as at first. What is under way already is left as it is. For operators; written down with who asked. */
+        /**
+         * Retry a failed media job with a fresh attempt count. A job in progress is left alone. For operators. Recorded in the
+         *     audit log.
+         */
         post: operations["postAdminWorkRetry"];
         delete?: never;
         options?: never;
@@ -277,10 +281,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Auctions: what is live first, then what comes, then what is over. */
+        /** List auctions: live first, then scheduled, then closed. */
         get: operations["getAuctions"];
         put?: never;
-        /** A new draft. */
+        /** Create a draft auction. */
         post: operations["postAuctions"];
         delete?: never;
         options?: never;
@@ -295,12 +299,12 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** One auction. */
+        /** Get an auction. */
         get: operations["getAuction"];
-        /** Another definition, before it is live. */
+        /** Replace the definition of an auction that is not yet live. */
         put: operations["putAuction"];
         post?: never;
-        /** Forgets a draft, with its pictures and films. 404: there is none, or not any more. */
+        /** Delete a draft with its images and videos. Returns 404 if it does not exist or is already deleted. */
         delete: operations["deleteAuction"];
         options?: never;
         head?: never;
@@ -314,10 +318,13 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Of whom something is said as a bidder: all for the seller, moderators and operators, only the caller for anybody else. */
+        /**
+         * List bidders with an approval status. The seller, moderators and operators see all of them, and others see only
+         *     themselves.
+         */
         get: operations["getAuctionBidders"];
         put?: never;
-        /** Asks to be let in as a bidder. */
+        /** Request approval to bid. */
         post: operations["postAuctionBidders"];
         delete?: never;
         options?: never;
@@ -333,7 +340,7 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** Lets a bidder in, or shuts them out. What they bid before stays. */
+        /** Approve or ban a bidder. Earlier bids stay valid. */
         put: operations["putAuctionBidder"];
         post?: never;
         delete?: never;
@@ -351,7 +358,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** A bid. The same key asks for the same bid's verdict. */
+        /** Place a bid. Repeating the idempotency key returns the same verdict. */
         post: operations["postAuctionBids"];
         delete?: never;
         options?: never;
@@ -368,7 +375,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Call it off. */
+        /** Cancel an auction. */
         post: operations["postAuctionCancel"];
         delete?: never;
         options?: never;
@@ -383,7 +390,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The newest 50 lines of an auction's chat. */
+        /** Get the latest 50 messages of an auction's chat. */
         get: operations["getAuctionChat"];
         put?: never;
         post?: never;
@@ -400,7 +407,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Who kept order in an auction's chat, and how: for its seller, moderators, operators and auditors. */
+        /** List the moderation actions in an auction's chat. For its seller, moderators, operators and auditors. */
         get: operations["getAuctionChatDeeds"];
         put?: never;
         post?: never;
@@ -417,7 +424,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** What was said in an auction's chat, however long ago. */
+        /** List an auction's full chat history. */
         get: operations["getAuctionChatHistory"];
         put?: never;
         post?: never;
@@ -434,10 +441,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The rules of a room's chat, with the words that it doesn't take, and who may write nothing now: for who keeps order there. */
+        /** Get a chat's moderation settings, including banned words and muted users. For its moderators. */
         get: operations["getAuctionChatOrders"];
         put?: never;
-        /** Says something of a room's chat. Everybody there sees what holds then. */
+        /** Moderate an auction's chat. All viewers receive the resulting settings. */
         post: operations["postAuctionChatOrders"];
         delete?: never;
         options?: never;
@@ -452,7 +459,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** An auction's events, oldest first. */
+        /** List an auction's events, oldest first. */
         get: operations["getAuctionEvents"];
         put?: never;
         post?: never;
@@ -469,7 +476,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** An auction whole, for `rushroom verify`: JSON Lines, first the auction, then each event. */
+        /** Export an auction for `rushroom verify`, as JSON Lines: the auction, followed by each event. */
         get: operations["getAuctionExport"];
         put?: never;
         post?: never;
@@ -488,7 +495,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Give more time. */
+        /** Extend the deadline. */
         post: operations["postAuctionExtend"];
         delete?: never;
         options?: never;
@@ -503,13 +510,13 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** What an item looks like. Its seller sees what isn't ready, too. */
+        /** List an item's images and videos. The seller also sees those that are not ready. */
         get: operations["getAuctionGoods"];
-        /** Puts them in order, by their seller. */
+        /** Reorder an item's images and videos. For the seller. */
         put: operations["putAuctionGoods"];
         /**
-         * Begins to send a picture (JPEG, PNG, GIF, WebP; 30 MB) or a film (MP4, QuickTime, WebM, Matroska; 2 GB, 10 minutes) of an item, by its
-         *     seller. `Location` is where the bytes go (tus 1.0.0).
+         * Start uploading an image (JPEG, PNG, GIF, WebP; 30 MB) or a video (MP4, QuickTime, WebM, Matroska; 2 GB, 10
+         *     minutes). For the seller. `Location` is the tus 1.0.0 upload URL.
          */
         post: operations["postAuctionGoods"];
         delete?: never;
@@ -528,7 +535,7 @@ export interface paths {
         get?: never;
         put?: never;
         post?: never;
-        /** Takes one away, by its seller, a moderator or an operator. */
+        /** Delete an image or video. For the seller, moderators and operators. */
         delete: operations["deleteAuctionGood"];
         options?: never;
         head?: never;
@@ -542,10 +549,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** How a sale's order stands: for its buyer, its seller and operators. */
+        /** Get an auction's order. For its buyer, its seller and operators. */
         get: operations["getAuctionOrder"];
         put?: never;
-        /** Takes an order a step on. */
+        /** Advance an order: pay, decline, offer, settle or refund. */
         post: operations["postAuctionOrder"];
         delete?: never;
         options?: never;
@@ -562,7 +569,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Stop the countdown. */
+        /** Pause the countdown. */
         post: operations["postAuctionPause"];
         delete?: never;
         options?: never;
@@ -577,7 +584,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The receipt of a sale: its last bids, and the pictures around it. */
+        /** Get the receipt of a sale, with its final bids and a clip of the close. */
         get: operations["getAuctionReceipt"];
         put?: never;
         post?: never;
@@ -594,7 +601,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** What was recorded of an auction, from its opening until shortly after its close; its seller sees all of it. */
+        /** List an auction's recordings, from its opening until shortly after its close. The seller sees them in full. */
         get: operations["getAuctionRecordings"];
         put?: never;
         post?: never;
@@ -611,7 +618,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** A recording as HLS: it grows while its stream is live. */
+        /** Get a recording's HLS playlist, which grows while the stream is live. */
         get: operations["getAuctionRecordingIndexM3u8"];
         put?: never;
         post?: never;
@@ -628,7 +635,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The moment of the sale as HLS. */
+        /** Get the HLS playlist of the clip of the close. */
         get: operations["getAuctionRecordingSaleM3u8"];
         put?: never;
         post?: never;
@@ -646,8 +653,8 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * A file that a playlist names: fragmented MP4, which never changes. And made of them: `all.mp4` (unless the tracks changed in
-         *     between) and `sale.mp4`, which has the receipt of its sale in it: title and comment, the comment as JSON.
+         * Get an immutable fragmented MP4 file from a playlist. `all.mp4` joins all segments, unless the tracks changed.
+         *     `sale.mp4` is the clip of the close, with the receipt as JSON in its comment tag.
          */
         get: operations["getAuctionRecording"];
         put?: never;
@@ -667,7 +674,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** End a pause. */
+        /** Resume a paused auction. */
         post: operations["postAuctionResume"];
         delete?: never;
         options?: never;
@@ -684,7 +691,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** To start by itself. */
+        /** Schedule an auction's start. */
         post: operations["postAuctionSchedule"];
         delete?: never;
         options?: never;
@@ -701,7 +708,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Go live now. */
+        /** Start an auction now. */
         post: operations["postAuctionStart"];
         delete?: never;
         options?: never;
@@ -718,7 +725,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** A key to publish to this auction, and for nothing else. */
+        /** Create a stream key for an auction. */
         post: operations["postAuctionStreamKey"];
         delete?: never;
         options?: never;
@@ -735,7 +742,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** A guest's token. Who shows one that is still good gets the next one, as the same guest. */
+        /** Issue a guest token. A request with a valid guest token renews it for the same guest. */
         post: operations["postAuthGuest"];
         delete?: never;
         options?: never;
@@ -750,7 +757,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The ways to sign in that this cluster has. */
+        /** List the identity providers. */
         get: operations["getAuthProviders"];
         put?: never;
         post?: never;
@@ -770,8 +777,8 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * The next token of a session. The key that was sent opens nothing any more; who sends an old one ends the session for
-         *     everybody (but for half a minute, in which a lost answer is given again).
+         * Exchange a refresh token for an access token and a new refresh token. Reusing an old one ends the session, except
+         *     within 30 seconds, so that a lost response can be retried.
          */
         post: operations["postAuthRefresh"];
         delete?: never;
@@ -789,7 +796,10 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Ends a session, or all of that person's: then tokens that are out are refused, too. (One session's end by themselves, within minutes.) */
+        /**
+         * Log out of one session or all of them. Logging out everywhere also revokes existing access tokens. Otherwise they
+         *     expire within minutes.
+         */
         post: operations["postAuthSignOut"];
         delete?: never;
         options?: never;
@@ -804,7 +814,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Nodes, shards, leaders, streams. */
+        /** Get the status of nodes, shards, leaders and streams. */
         get: operations["getCluster"];
         put?: never;
         post?: never;
@@ -821,7 +831,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Who has a handle. */
+        /** Look up the owner of a handle. */
         get: operations["getHandle"];
         put?: never;
         post?: never;
@@ -838,12 +848,12 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** One's own account. */
+        /** Get the caller's account. */
         get: operations["getMe"];
-        /** Another name. Tokens that are out keep the old one until they end. */
+        /** Change the caller's display name. Existing tokens keep the old name until they expire. */
         put: operations["putMe"];
         post?: never;
-        /** Forgets the account and ends its sessions. Bids and old chats stay, under an id that no longer names anybody. */
+        /** Delete the caller's account and end its sessions. Bids and chat messages remain under an anonymous id. */
         delete: operations["deleteMe"];
         options?: never;
         head?: never;
@@ -857,7 +867,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The auctions that have to do with the caller. */
+        /** List the caller's auctions. */
         get: operations["getMeAuctions"];
         put?: never;
         post?: never;
@@ -875,7 +885,7 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** Puts an auction on the caller's watch list, or takes it off. */
+        /** Add an auction to the caller's watch list, or remove it. */
         put: operations["putMeAuction"];
         post?: never;
         delete?: never;
@@ -891,7 +901,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** All that the account holds, as a file. */
+        /** Export all data of the caller's account. */
         get: operations["getMeExport"];
         put?: never;
         post?: never;
@@ -909,7 +919,7 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** Takes a handle that nobody has, and lets go of the one before. 409 `handle_taken`: somebody has it. */
+        /** Claim a handle and release the previous one. Returns 409 `handle_taken` if it is in use. */
         put: operations["putMeHandle"];
         post?: never;
         delete?: never;
@@ -925,7 +935,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Every auction that is over and in which the caller has bid, however long ago. */
+        /** List all closed auctions that the caller bid on. */
         get: operations["getMeHistory"];
         put?: never;
         post?: never;
@@ -944,7 +954,10 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Adds a way to sign in. `identity_taken`: it has an account of its own that was used. */
+        /**
+         * Link an identity to the caller's account. Returns `identity_taken` if the identity has its own account with
+         *     activity.
+         */
         post: operations["postMeIdentities"];
         delete?: never;
         options?: never;
@@ -961,7 +974,10 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Begins to add a way to sign in: `/auth/{provider}?link={ticket}` sends the browser to a provider and back, with `#linked=PROOF`. */
+        /**
+         * Start linking an identity. `/auth/{provider}?link={ticket}` then redirects the browser to the provider and back,
+         *     with `#linked=PROOF`.
+         */
         post: operations["postMeIdentitiesTicket"];
         delete?: never;
         options?: never;
@@ -980,8 +996,8 @@ export interface paths {
         put?: never;
         post?: never;
         /**
-         * Takes away a way to sign in, but for the one that the account began with. Sessions stay. `blocked`: operators have
-         *     shut the account out, or taken bidding or selling away from it; then it keeps all of them.
+         * Unlink an identity, other than the one that created the account. Sessions stay valid. Returns `blocked` if an
+         *     operator has banned the account or removed its bidder or seller role.
          */
         delete: operations["deleteMeIdentitie"];
         options?: never;
@@ -997,7 +1013,7 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** Has this browser told of the caller's auctions while no page is open, until it signs out. */
+        /** Subscribe this session to push notifications about the caller's auctions, until it logs out. */
         put: operations["putMePush"];
         post?: never;
         delete?: never;
@@ -1013,7 +1029,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** What was sold, and how its orders stand. */
+        /** List sales and the state of their orders. */
         get: operations["getOrders"];
         put?: never;
         post?: never;
@@ -1030,7 +1046,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** What people with accounts are called: `id` names up to 50 of them, with commas between. */
+        /** Look up display names. `id` takes up to 50 comma-separated account ids. */
         get: operations["getPeople"];
         put?: never;
         post?: never;
@@ -1047,7 +1063,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Every code that a refusal can have. */
+        /** List all error codes. */
         get: operations["getProblems"];
         put?: never;
         post?: never;
@@ -1064,7 +1080,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** By which key a browser subscribes at its push service. 404: this cluster uses none. */
+        /** Get the key for push subscriptions. Returns 404 if push is disabled. */
         get: operations["getPush"];
         put?: never;
         post?: never;
@@ -1081,7 +1097,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Auctions that are meant by all that is said, the newest first. */
+        /** Search auctions, newest first. All filters must match. */
         get: operations["getSearch"];
         put?: never;
         post?: never;
@@ -1100,17 +1116,17 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /**
-         * Looks at an upload, goes on with it or gives it up, as `X-HTTP-Method-Override` says: from where only GET and POST get through. All else is as
-         *     with that method.
-         */
+        /** Send `HEAD`, `PATCH` or `DELETE` through `X-HTTP-Method-Override`, for networks that allow only `GET` and `POST`. */
         post: operations["postUpload"];
-        /** Forgets an upload. */
+        /** Cancel an upload. */
         delete: operations["deleteUpload"];
         options?: never;
-        /** How much of an upload is here: where to go on. */
+        /** Get the offset at which an upload resumes. */
         head: operations["headUpload"];
-        /** More of an upload, from `Upload-Offset` on. 409: it isn't there that it goes on. When all of it is here, it is made fit to be shown. */
+        /**
+         * Append to an upload at `Upload-Offset`. Returns 409 if the offset is wrong. Processing starts when the upload is
+         *     complete.
+         */
         patch: operations["patchUpload"];
         trace?: never;
     };
@@ -1123,7 +1139,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Lets a client put a piece of an upload into the bucket itself. `HEAD` of the upload then tells that it is there. */
+        /** Get a presigned URL to upload a chunk directly to the bucket. A `HEAD` request on the upload then confirms it. */
         post: operations["postUploadDoor"];
         delete?: never;
         options?: never;
@@ -1138,7 +1154,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Sends a browser to a provider (303), which sends it back to `/auth/{provider}/callback`. */
+        /** Start a login. Redirects (303) to the provider, which redirects back to `/auth/{provider}/callback`. */
         get: operations["getAuth"];
         put?: never;
         post?: never;
@@ -1156,8 +1172,8 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * Where a provider sends a browser back to. It goes on to the page that it came from (303), with `#signed-in=KEY` for
-         *     `/api/v1/auth/refresh`, `#linked=PROOF` for `/api/v1/me/identities`, or `#sign-in-failed=CODE`.
+         * Finish a login. Redirects (303) to the original page with `#signed-in=KEY` for `/api/v1/auth/refresh`,
+         *     `#linked=PROOF` for `/api/v1/me/identities`, or `#sign-in-failed=CODE`.
          */
         get: operations["getAuthCallback"];
         put?: never;
@@ -1175,7 +1191,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The picture that stands for an auction in lists. 204: it has none. */
+        /** Redirect to an auction's cover image. Returns 204 if it has none. */
         get: operations["getGoodCover"];
         put?: never;
         post?: never;
@@ -1192,7 +1208,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The same, behind a seal that ends. */
+        /** Get a file of an image or video through a signed, expiring URL. */
         get: operations["getGoodUntil"];
         put?: never;
         post?: never;
@@ -1209,7 +1225,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** A file of a picture or film. */
+        /** Get a file of an image or video. */
         get: operations["getGood"];
         put?: never;
         post?: never;
@@ -1229,11 +1245,11 @@ export interface paths {
         get?: never;
         put?: never;
         post?: never;
-        /** The end of a session. */
+        /** End a media session. */
         delete: operations["deleteMedia"];
         options?: never;
         head?: never;
-        /** Trickled candidates or an ICE restart, for the ICE session that `If-Match` names. */
+        /** Trickle ICE candidates or restart ICE, for the ICE session that `If-Match` names. */
         patch: operations["patchMedia"];
         trace?: never;
     };
@@ -1245,10 +1261,7 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /**
-         * A viewer's choice among the sizes of a picture. It goes to the session's own node, as the session does; a page's socket may be at
-         *     another.
-         */
+        /** Select a simulcast layer. Send this to the media session's node, which may differ from the WebSocket's. */
         put: operations["putMediaLayer"];
         post?: never;
         delete?: never;
@@ -1266,7 +1279,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** A viewer (WHEP). */
+        /** Watch a stream (WHEP). */
         post: operations["postWhep"];
         delete?: never;
         options?: never;
@@ -1283,7 +1296,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** A seller's stream (WHIP). */
+        /** Publish the seller's stream (WHIP). */
         post: operations["postWhip"];
         delete?: never;
         options?: never;
@@ -1295,77 +1308,77 @@ export interface paths {
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
-        /** @description An account as its owner sees it. */
+        /** @description An account, as its owner sees it. */
         Account: {
-            /** @description Shut out, and why. */
+            /** @description The reason for the ban, if the account is banned. */
             blocked?: string | null;
-            /** @description A short name of theirs alone; their page is `/u/` and this. */
+            /** @description The unique handle. The profile page is at `/u/{handle}`. */
             handle?: string | null;
             id: string;
-            /** @description Other ways to sign in. */
+            /** @description Additional linked identities. */
             identities: components["schemas"]["Identity"][];
-            /** @description Who vouches for them. */
+            /** @description The identity provider. */
             issuer: string;
             name: string;
             roles: string[];
             sessions: components["schemas"]["AccountSession"][];
             /**
              * Format: int64
-             * @description Since when, unix ms.
+             * @description Creation time, in Unix milliseconds.
              */
             since_ms: number;
-            /** @description Their name there. */
+            /** @description The user's id at that provider. */
             subject: string;
         };
-        /** @description A bid of somebody's own. */
+        /** @description A bid placed by the user. */
         AccountBid: {
             /**
              * Format: int64
-             * @description Minor units. Of a maximum: the price that it made.
+             * @description In minor units. For a maximum bid, the resulting price.
              */
             amount: number;
             /**
              * Format: int64
-             * @description Unix ms.
+             * @description Unix milliseconds.
              */
             at_ms?: number | null;
             auction: string;
             /**
              * Format: int64
-             * @description That maximum, once the auction is over.
+             * @description The maximum, revealed once the auction has closed.
              */
             max?: number | null;
             /**
              * Format: int64
-             * @description Its event there.
+             * @description Sequence number of the bid's event.
              */
             seq: number;
         };
-        /** @description What may be changed. */
+        /** @description The editable fields of an account. */
         AccountChange: {
             name: string;
         };
-        /** @description An account with all that belongs to it. */
+        /** @description An account and all of its data. */
         AccountExport: components["schemas"]["Account"] & {
             auctions: components["schemas"]["AccountTie"][];
-            /** @description Auction by auction, in each as they came. */
+            /** @description Grouped by auction, oldest first within each. */
             bids: components["schemas"]["AccountBid"][];
-            /** @description The newest first. */
+            /** @description Newest first. */
             orders: components["schemas"]["Sold"][];
-            /** @description Their lines in chats, the newest first. */
+            /** @description The user's chat messages, newest first. */
             said: components["schemas"]["OwnLine"][];
         };
-        /** @description An operator's word on somebody. */
+        /** @description An operator's change to an account. */
         AccountJudgement: {
-            /** @description Shuts them out, for this reason; an empty one lets them in again. */
+            /** @description Bans the account with this reason. An empty string lifts the ban. */
             blocked?: string | null;
             /**
-             * @description What they may, all of it: `bidder` and `seller`, which everybody is at first; `moderator`, `auditor`, `operator`. Whoever is none of
-             *     these is a viewer.
+             * @description The complete set of roles: `bidder` and `seller` (the defaults), `moderator`, `auditor`, `operator`. An account
+             *     without roles can only watch.
              */
             roles?: ("member" | "bidder" | "seller" | "moderator" | "operator" | "auditor")[] | null;
         };
-        /** @description One place where somebody is signed in. */
+        /** @description A login session. */
         AccountSession: {
             device: string;
             /** Format: int64 */
@@ -1376,32 +1389,32 @@ export interface components {
             /** Format: int64 */
             used_ms: number;
         };
-        /** @description An auction that has to do with somebody. What happened in it: `GET /api/v1/auctions/{id}/events`. */
+        /** @description An auction that the user watches, bid on or sells. Its history is at `GET /api/v1/auctions/{id}/events`. */
         AccountTie: {
             auction: string;
             bids: boolean;
             sells: boolean;
             /**
              * Format: int64
-             * @description Unix ms.
+             * @description Unix milliseconds.
              */
             since_ms: number;
             watching: boolean;
         };
-        /** @description An auction, one version of it. */
+        /** @description One version of an auction. */
         Auction: {
-            /** @description An earlier auction of the same item, which this one repeats. */
+            /** @description The earlier auction that this one relists. */
             again_of?: string | null;
-            /** @description Only whom the seller has let in may bid. */
+            /** @description Only bidders approved by the seller may bid. */
             approval: boolean;
             /** Format: int64 */
             bids: number;
             /**
              * Format: int64
-             * @description Whoever names as much has the item at once, at this price.
+             * @description A bid of at least this amount wins immediately, at this price.
              */
             buy_now?: number | null;
-            /** @description Why it was called off, in the words of whoever did it. */
+            /** @description The reason given for the cancellation. */
             cancel_reason?: string | null;
             /** Format: int64 */
             ct: number;
@@ -1411,7 +1424,7 @@ export interface components {
             duration_ms: number;
             /** Format: int64 */
             ends_at?: number | null;
-            /** @description Paused by an operator: only operators resume it. */
+            /** @description Paused by an operator. Only an operator can resume it. */
             frozen: boolean;
             guests: boolean;
             h: string;
@@ -1438,7 +1451,7 @@ export interface components {
             reserve_met?: boolean | null;
             /**
              * Format: int32
-             * @description The rules by which it is judged.
+             * @description Version of the auction rules that apply.
              */
             rules: number;
             rush?: components["schemas"]["RushBody"] | null;
@@ -1457,35 +1470,38 @@ export interface components {
             /** Format: int32 */
             version: number;
         };
-        /** @description The same, for a version that the seller saw. */
+        /** @description A new definition that replaces a specific version. */
         AuctionEdit: components["schemas"]["NewAuction"] & {
             /**
              * Format: int32
-             * @description Missing: `If-Match` names it.
+             * @description The version to replace. Required unless `If-Match` is given.
              */
             version?: number | null;
         };
         /** @description A page of auctions. */
         AuctionPage: {
             items: components["schemas"]["Auction"][];
-            /** @description Shards that gave no answer: their auctions are missing. */
+            /** @description Shards that did not respond. Their auctions are missing. */
             missing?: number[];
-            /** @description Ask again with it as `cursor`; `null`: that was all. */
+            /** @description Cursor of the next page, or `null` on the last page. */
             next?: string | null;
         };
-        /** @description How much. */
+        /** @description A bid. */
         BidInput: {
-            /** @description Minor units. */
+            /** @description In minor units. */
             amount: number;
-            /** @description The amount is a maximum, which nobody sees: as much of it is bid as it takes to lead, now and whenever somebody bids more. */
+            /**
+             * @description The amount is a hidden maximum. The server bids as much of it as needed to lead, now and after each competing
+             *     bid.
+             */
             max?: boolean;
             /**
-             * @description A stamp of the auction's clock that was told (`now`) no later than this key was first sent; the same whenever it is
-             *     sent again. A key that was sent ten minutes ago is then refused (`expired`) unless its verdict is known.
+             * @description A shard time (`now`) that the client received before it first sent this key. Must be the same in every retry. A
+             *     key older than ten minutes is rejected as `expired` unless its verdict is still known.
              */
             sent?: number | null;
         };
-        /** @description Somebody of whom something is said. */
+        /** @description A bidder's approval status. */
         Bidder: {
             /**
              * @description `asked`, `admitted` or `barred`.
@@ -1494,19 +1510,19 @@ export interface components {
             standing: "asked" | "admitted" | "barred";
             /**
              * Format: int64
-             * @description The most that they may name; absent: whatever they like.
+             * @description The bidder's bid limit. Absent if unlimited.
              */
             up_to?: number | null;
-            /** @description An id. */
+            /** @description The bidder's id. */
             who: string;
         };
-        /** @description What is said of a bidder. */
+        /** @description A bidder's new status. */
         BidderStanding: {
             /** @enum {string} */
             standing: "admitted";
             /**
              * Format: int64
-             * @description The most that they may name; absent: whatever they like.
+             * @description The bid limit. Absent if unlimited.
              */
             up_to?: number | null;
         } | {
@@ -1516,29 +1532,29 @@ export interface components {
             /** @enum {string} */
             standing: "none";
         };
-        /** @description Those whom the caller may see. */
+        /** @description The bidders visible to the caller. */
         Bidders: {
             items: components["schemas"]["Bidder"][];
         };
-        /** @description Why. */
+        /** @description The reason for a cancellation. */
         CancelInput: {
             /** @description Shown to bidders. */
             reason: string;
         };
-        /** @description What a viewer's RTP times stand for. */
+        /** @description Maps a viewer's RTP timestamps to capture time. */
         Capture: {
             legs_ms: number[];
             /** Format: int32 */
             rate: number;
             /**
              * Format: int32
-             * @description The RTP time of a picture that is captured at `s`.
+             * @description RTP timestamp of a frame captured at `s`.
              */
             rtp: number;
             /** Format: double */
             s: number;
         };
-        /** @description A line of chat. */
+        /** @description A chat message. */
         Chat: {
             /** Format: int64 */
             chat_epoch: number;
@@ -1546,23 +1562,23 @@ export interface components {
             cseq: number;
             from: string;
             id: string;
-            /** @description Whoever keeps order says it to all. */
+            /** @description The message is a moderator's announcement. */
             loud?: boolean;
             name: string;
             text: string;
         };
-        /** @description What somebody who keeps order did in a chat. */
+        /** @description An entry in a chat's moderation log. */
         ChatDeed: {
             /**
              * Format: int64
-             * @description Unix ms.
+             * @description Unix milliseconds.
              */
             at_ms: number;
-            /** @description Who. */
+            /** @description The moderator. */
             by: string;
             order: components["schemas"]["ChatOrder"];
         };
-        /** @description What is wanted. */
+        /** @description A chat moderation action. */
         ChatOrder: {
             /** @enum {string} */
             kind: "slow";
@@ -1590,18 +1606,18 @@ export interface components {
             is: boolean;
             /** @enum {string} */
             kind: "word";
-            /** @description Two letters or digits at least. */
+            /** @description At least two letters or digits. */
             word: string;
         } | {
             /** @enum {string} */
             kind: "announce";
             text: string;
         };
-        /** @description The newest lines of chat. */
+        /** @description Recent chat messages. */
         ChatPage: {
             items: components["schemas"]["Chat"][];
         };
-        /** @description What a client says on a WebSocket. */
+        /** @description A WebSocket frame sent by the client. */
         ClientFrame: {
             /** @enum {string} */
             t: "hello";
@@ -1623,11 +1639,11 @@ export interface components {
             /** Format: int64 */
             amount: number;
             id: string;
-            /** @description `amount` is the most that the bidder would pay. */
+            /** @description `amount` is the bidder's maximum. */
             max?: boolean | null;
             /**
              * Format: int64
-             * @description When the id was first sent, by the shard's clock.
+             * @description Shard time at which this `id` was first sent.
              */
             sent?: number | null;
             /** @enum {string} */
@@ -1659,21 +1675,21 @@ export interface components {
             /** @enum {string} */
             t: "seen";
         };
-        /** @description The sale in pictures. */
+        /** @description A video clip of the close. */
         Clip: {
-            /** @description Its tracks (RFC 6381). */
+            /** @description The codecs (RFC 6381). */
             codecs: string[];
             /** Format: int64 */
             duration_ms: number;
-            /** @description The same as one MP4 file. */
+            /** @description URL of the clip as one MP4 file. */
             file: string;
-            /** @description False: browsers don't play the playlist (VP8 in MP4); `file` is for download, and some play it whole. */
+            /** @description False if browsers cannot play the playlist (VP8 in MP4). Use `file` instead. */
             hls: boolean;
-            /** @description Something is missing in it. */
+            /** @description Some media is missing. */
             lossy: boolean;
             /**
              * Format: int64
-             * @description Where in the clip that is, ms.
+             * @description Offset of the close within the clip, in milliseconds.
              */
             moment_ms: number;
             /**
@@ -1681,39 +1697,39 @@ export interface components {
              * @description The node that recorded it.
              */
             node: number;
-            /** @description Its files after the initialization file. */
+            /** @description The segments that follow the initialization segment. */
             parts: components["schemas"]["PartBody"][];
-            /** @description HLS. */
+            /** @description URL of the HLS playlist. */
             playlist: string;
             /**
              * Format: int64
-             * @description When the auction closed, unix ms by that node's clock.
+             * @description Time of the close in Unix milliseconds, by the recording node's clock.
              */
             sold_at_ms: number;
             stream: string;
-            /** @description False: the last seconds are still to come. */
+            /** @description False while the last seconds are still being recorded. */
             whole: boolean;
         };
-        /** @description What somebody in office did. */
+        /** @description An entry in the audit log. */
         Deed: {
             /**
              * Format: int64
-             * @description Unix ms.
+             * @description Unix milliseconds.
              */
             at_ms: number;
             what: string;
             who: string;
-            /** @description The reason that was given, if there is one. */
+            /** @description The reason given, if any. */
             why?: string | null;
         };
-        /** @description A page of deeds. */
+        /** @description A page of the audit log. */
         DeedPage: {
-            /** @description The newest first. */
+            /** @description Newest first. */
             items: components["schemas"]["Deed"][];
-            /** @description Ask again with it as `cursor`; `null`: that was all. */
+            /** @description Cursor of the next page, or `null` on the last page. */
             next?: string | null;
         };
-        /** @description One accepted change. */
+        /** @description An entry in an auction's event log. */
         Event: {
             actor?: string | null;
             /** Format: int64 */
@@ -1755,11 +1771,11 @@ export interface components {
             items: components["schemas"]["Event"][];
             /**
              * Format: int64
-             * @description Ask again with it as `after`; `null`: that was all.
+             * @description The `after` value of the next page, or `null` on the last page.
              */
             next?: number | null;
         };
-        /** @description How much time. */
+        /** @description The length of an extension. */
         ExtendInput: {
             /**
              * Format: int64
@@ -1767,79 +1783,80 @@ export interface components {
              */
             ms: number;
         };
-        /** @description An auction that was found. */
+        /** @description A search result. */
         Found: {
             /**
              * Format: int64
-             * @description When it began or is to begin, unix ms; in lists of what is over, and by price, when it ended.
+             * @description The actual or scheduled start in Unix milliseconds. In lists of closed auctions and by price, the end.
              */
             at_ms: number;
             auction: components["schemas"]["Auction"];
         };
-        /** @description A page of them, the newest first. */
+        /** @description A page of search results, newest first. */
         FoundPage: {
             items: components["schemas"]["Found"][];
-            /** @description Shards that gave no answer: their auctions are missing. */
+            /** @description Shards that did not respond. Their auctions are missing. */
             missing?: number[];
-            /** @description Ask again with it as `cursor`; `null`: that was all. */
+            /** @description Cursor of the next page, or `null` on the last page. */
             next?: string | null;
         };
-        /** @description A picture or a film of an item. */
+        /** @description An image or video of an item. */
         Good: {
-            /** @description Where its files are: `AT/wWIDTH.webp`, and of a film `AT/index.m3u8`. */
+            /** @description Base URL of the files: `AT/wWIDTH.webp`, and `AT/index.m3u8` for a video. */
             at: string;
             /**
              * Format: int32
-             * @description How much of the work is done, ppm.
+             * @description Progress in parts per million.
              */
             done_ppm: number;
             id: string;
             /** @description `picture` or `film`. */
             kind: string;
-            /** @description What its file was called. */
+            /** @description The uploaded file's name. */
             name: string;
             shown?: components["schemas"]["GoodShown"] | null;
-            /** @description Why it was refused or given up, or has to wait: `damaged`, `kind`, `too_large`, `too_long`, `trouble`, `silent`. */
+            /** @description The reason for a failure or retry: `damaged`, `kind`, `too_large`, `too_long`, `trouble` or `silent`. */
             why?: string | null;
             /**
-             * @description `ready`: it can be shown. Its seller sees others, too: `working`, `waiting` (it is tried again), `refused`, `given_up` (staff may try it anew).
+             * @description `ready` if it can be shown. The seller also sees `working`, `waiting` (will be retried), `refused` and
+             *     `given_up` (an operator can retry it).
              * @enum {string}
              */
             work: "working" | "waiting" | "ready" | "refused" | "given_up";
         };
-        /** @description What a page needs to show one. */
+        /** @description The metadata needed to display an image or video. */
         GoodShown: {
-            /** @description Some pixels of it, as a `data:` URL. */
+            /** @description A blurred placeholder, as a `data:` URL. */
             blur: string;
             /**
              * Format: int64
-             * @description Of a film: how long it is, ms.
+             * @description A video's duration in milliseconds.
              */
             film_ms?: number | null;
             /** Format: int32 */
             h: number;
-            /** @description Widths that there are. */
+            /** @description The available widths. */
             sizes: number[];
             /**
              * Format: int32
-             * @description Width and height of the largest.
+             * @description Width of the largest rendition. `h` is its height.
              */
             w: number;
         };
-        /** @description An item's pictures and films. */
+        /** @description An item's images and videos. */
         Goods: {
-            /** @description In the order in which they are shown. */
+            /** @description In display order. */
             items: components["schemas"]["Good"][];
         };
-        /** @description The order in which they are shown. */
+        /** @description A display order. */
         GoodsOrder: {
-            /** @description The first ones, by id. */
+            /** @description The ids to put first, in order. */
             ids: string[];
         };
-        /** @description A guest's wishes. */
+        /** @description A request for a guest token. */
         Guest: {
             /**
-             * @description Shown to others; made up if missing.
+             * @description Display name. Generated if absent.
              * @default null
              */
             name: string | null;
@@ -1849,56 +1866,57 @@ export interface components {
              */
             role: string | null;
         };
-        /** @description A token and whom it proves. */
+        /** @description A guest token and its user. */
         GuestSession: {
             /** Format: int64 */
             expires_at_ms: number;
             token: string;
             user: components["schemas"]["User"];
         };
-        /** @description Who has a handle. */
+        /** @description A handle and its owner. */
         Handle: {
             handle: string;
-            /** @description Their account. */
+            /** @description The owner's account id. */
             id: string;
             name: string;
         };
-        /** @description Another handle. */
+        /** @description A request to change the caller's handle. */
         HandleChange: {
-            /** @description `null`: none any more. */
+            /** @description `null` releases the current handle. */
             handle?: string | null;
         };
-        /** @description The rules of a room's chat, as everybody sees them. */
+        /** @description The moderation settings of an auction's chat. */
         House: {
-            /** @description Who keeps order beside the seller. */
+            /** @description The chat's moderators, besides the seller. */
             hosts: string[];
-            /** @description Stands above the chat; empty: nothing. */
+            /** @description The pinned message, or an empty string. */
             pinned: string;
-            /** @description Who may write nothing now: only who keeps order is told. */
+            /** @description Muted users. Sent to moderators only. */
             quiet?: components["schemas"]["Silenced"][] | null;
             /**
              * Format: int32
-             * @description Seconds between two lines of one person; 0: as they like.
+             * @description Slow mode: minimum seconds between two messages of one user. 0 disables it.
              */
             slow_s: number;
-            /** @description Words that aren't taken: only who keeps order is told. */
+            /** @description Banned words. Sent to moderators only. */
             words?: string[] | null;
         };
-        /** @description One of them. */
+        /** @description A linked login identity. */
         Identity: {
             id: string;
-            /** @description Who vouches. */
+            /** @description The identity provider. */
             issuer: string;
             /** Format: int64 */
             since_ms: number;
-            /** @description Their name there. */
+            /** @description The user's id at that provider. */
             subject: string;
         };
-        /** @description A picture or film that is being made fit to be shown, or should be. */
+        /** @description A job that processes an image or video. */
         Job: {
             /**
              * Format: int64
-             * @description Unix ms. Given up: since then. Waiting: until then. Working: until then, if nothing is heard of who is at work on it.
+             * @description Unix milliseconds: the time of failure if given up, of the next attempt if waiting, or of lease expiry if
+             *     working.
              */
             at_ms: number;
             auction: string;
@@ -1908,78 +1926,81 @@ export interface components {
             seller: string;
             /**
              * Format: int32
-             * @description How often it was begun.
+             * @description The number of attempts.
              */
             tries: number;
-            /** @description What went wrong last: `trouble` (its node said why in its log) or `silent` (who was at work on it was heard of no more). */
+            /** @description The last failure: `trouble` (see the node's log) or `silent` (the worker's lease expired). */
             why?: string | null;
             /**
-             * @description `working`, `waiting` (it is tried again by itself) or `given_up` (it isn't).
+             * @description `working`, `waiting` (will be retried automatically) or `given_up` (will not).
              * @enum {string}
              */
             work: "working" | "waiting" | "ready" | "refused" | "given_up";
         };
-        /** @description A page of work. */
+        /** @description A page of media jobs. */
         JobPage: {
-            /** @description What was given up first, the newest before the others; then what is under way. */
+            /** @description Failed jobs first, newest first, followed by those in progress. */
             items: components["schemas"]["Job"][];
-            /** @description Ask again with it as `cursor`; `null`: that was all. */
+            /** @description Cursor of the next page, or `null` on the last page. */
             next?: string | null;
         };
-        /** @description A node that is let into the map by hand (one with `cluster.join` set does it itself). */
+        /** @description A node that is added manually. A node with `cluster.join` set adds itself. */
         JoiningNode: {
             grpc: string;
             http: string;
             id: number;
-            /** @description The newest cluster version that its build knows. */
+            /** @description The highest cluster version that the node supports. */
             newest?: number;
             region: string;
             trunk?: string;
             weight?: number;
             zone: string;
         };
-        /** @description A page of what was done in a chat. */
+        /** @description A page of the moderation log. */
         KeptPage: {
-            /** @description The newest first. */
+            /** @description Newest first. */
             items: components["schemas"]["ChatDeed"][];
-            /** @description Ask again with it as `cursor`; `null`: that was all. */
+            /** @description Cursor of the next page, or `null` on the last page. */
             next?: string | null;
         };
-        /** @description A session's key. */
+        /** @description A refresh token. */
         KeyBody: {
-            /** @description Signing out: of all sessions. */
+            /** @description On logout, ends all of the user's sessions. */
             everywhere?: boolean;
-            /** @description As it was given last. */
+            /** @description The most recently issued refresh token. */
             key: string;
         };
-        /** @description What a viewer would have at most of a picture that comes in several sizes; one of the two, or neither: the best that gets through. */
+        /**
+         * @description An upper bound on the simulcast layer. Without either field, the viewer gets the best layer that the connection can
+         *     carry.
+         */
         LayerChoice: {
-            /** @description A size by its seller's name for it (RID). Not together with `rows`. */
+            /** @description A layer's RID. Mutually exclusive with `rows`. */
             name?: string | null;
             /**
              * Format: int32
-             * @description Rows that the viewer shows, in its screen's own pixels: the smallest picture that has as many.
+             * @description The display height in device pixels. Selects the smallest layer that is at least this high.
              */
             rows?: number | null;
         };
-        /** @description To whom leadership goes. */
+        /** @description A leadership transfer. */
         LeaderTransfer: {
             dry_run?: boolean;
             force?: string | null;
             /** Format: int64 */
             to?: number | null;
         };
-        /** @description What a browser came back with. */
+        /** @description The proof that the provider callback returned. */
         LinkProof: {
-            /** @description As it stood in the address behind `#linked=`. */
+            /** @description The value after `#linked=` in the URL. */
             proof: string;
         };
-        /** @description Leave to have another identity proven. */
+        /** @description Authorizes the start of identity linking. */
         LinkTicket: {
-            /** @description For `/auth/{provider}?link=`, within ten minutes. */
+            /** @description For `/auth/{provider}?link=`. Valid for ten minutes. */
             ticket: string;
         };
-        /** @description A change, and how it is made. */
+        /** @description A change to the cluster map, with its options. */
         MapAsk: {
             change: components["schemas"]["MapChange"];
             dry_run?: boolean;
@@ -1987,7 +2008,7 @@ export interface components {
             /** Format: int64 */
             version?: number | null;
         };
-        /** @description What is wanted of the map of shards. */
+        /** @description A change to the cluster map. */
         MapChange: {
             /** @enum {string} */
             kind: "drain";
@@ -2059,7 +2080,7 @@ export interface components {
             /** @enum {string} */
             kind: "join";
         });
-        /** @description One auction, and what it has to do with the caller. */
+        /** @description An auction and the caller's relation to it. */
         Mine: {
             auction: components["schemas"]["Auction"];
             bid: boolean;
@@ -2067,30 +2088,30 @@ export interface components {
             sells: boolean;
             watching: boolean;
         };
-        /** @description A page of them, the newest first. */
+        /** @description A page of the caller's auctions, newest first. */
         MinePage: {
             items: components["schemas"]["Mine"][];
-            /** @description Auctions that could not be read right now. */
+            /** @description Auctions that are temporarily unreadable. */
             missing?: string[];
-            /** @description Ask again with it as `cursor`; `null`: that was all. */
+            /** @description Cursor of the next page, or `null` on the last page. */
             next?: string | null;
         };
-        /** @description What people are called. */
+        /** @description Display names. */
         Names: {
-            /** @description By id; who has no account isn't in it. */
+            /** @description By id. Ids without an account are omitted. */
             names: {
                 [key: string]: string;
             };
         };
-        /** @description An auction as its seller writes it. */
+        /** @description An auction's definition. */
         NewAuction: {
-            /** @description An earlier auction of the same item and seller, which this one repeats. */
+            /** @description An earlier auction of the same seller that this one relists. */
             again_of?: string | null;
-            /** @description Only whom the seller has let in may bid. */
+            /** @description Only bidders approved by the seller may bid. */
             approval?: boolean;
             /**
              * Format: int64
-             * @description Whoever names as much has the item at once, at this price: at least the start price and the reserve.
+             * @description A bid of at least this amount wins immediately, at this price. Must not be below the start price or the reserve.
              */
             buy_now?: number | null;
             /** @description ISO 4217. */
@@ -2102,9 +2123,9 @@ export interface components {
              */
             duration_ms: number;
             guests?: boolean;
-            /** @description Made by the server if missing. */
+            /** @description Generated by the server if absent. */
             id?: string | null;
-            /** @description `[from, step]` rows, the first from 0. Default: one row, about 1 % of the start price. */
+            /** @description `[from, step]` rows, starting from 0. The default is one row with about 1% of the start price. */
             increments?: [
                 number,
                 number
@@ -2116,42 +2137,42 @@ export interface components {
             soft_close?: components["schemas"]["SoftCloseBody"] | null;
             /** Format: int64 */
             start_price: number;
-            /** @description One line. */
+            /** @description A single line. */
             title: string;
         };
-        /** @description An order as those see it whom it concerns. */
+        /** @description An order, as its parties see it. */
         Order: {
             /**
              * Format: int64
-             * @description Minor units.
+             * @description In minor units.
              */
             amount: number;
             auction: string;
             currency: string;
             /**
              * Format: int64
-             * @description Until when it is to be paid, unix ms.
+             * @description The payment deadline in Unix milliseconds.
              */
             due_ms?: number | null;
-            /** @description Bidders to whom it may still be offered. Only the seller is told. */
+            /** @description The number of bidders left for second-chance offers. Hidden from the buyer. */
             next?: number | null;
             /**
              * Format: int32
-             * @description 1: the winner's; each later one is to the next bidder.
+             * @description 1 for the winner, and one more for each second-chance offer.
              */
             offer: number;
             seller: string;
             /**
-             * @description `open` (to be paid), `held` (paid, to be delivered), `settled`, `free` (nobody has it).
+             * @description `open` (awaiting payment), `held` (paid, awaiting delivery), `settled` or `free` (no buyer).
              * @enum {string}
              */
             stage: "open" | "held" | "settled" | "free";
-            /** @description To whom it is offered, or was last. */
+            /** @description The current or last buyer. */
             to: string;
         };
-        /** @description What is wanted of an order. */
+        /** @description An action on an order. */
         OrderStep: {
-            /** @description What the payment provider's page calls the way to pay. */
+            /** @description The payment method, as the provider's page names it. */
             method?: string;
             /** @enum {string} */
             step: "pay";
@@ -2176,43 +2197,43 @@ export interface components {
             /** @enum {string} */
             step: "release";
         };
-        /** @description A line of chat, as whoever said it takes it along. */
+        /** @description A chat message in its sender's data export. */
         OwnLine: {
             /**
              * Format: int64
-             * @description Unix ms.
+             * @description Unix milliseconds.
              */
             at_ms: number;
-            /** @description Where. */
+            /** @description The chat's auction. */
             auction: string;
             text: string;
         };
-        /** @description A file of a clip. */
+        /** @description A segment file of a clip. */
         PartBody: {
             /** Format: int64 */
             bytes: number;
             name: string;
             sha256: string;
         };
-        /** @description For how long. */
+        /** @description The length of a pause. */
         PauseInput: {
             /**
              * Format: int64
-             * @description Until resumed if missing.
+             * @description If absent, the pause lasts until the auction is resumed.
              */
             for_ms?: number | null;
         };
         /** @description An RFC 9457 problem. */
         Problem: {
-            /** @description From the one table. */
+            /** @description The stable error code. */
             code: string;
-            /** @description What exactly, for a developer. */
+            /** @description Details for developers. */
             detail?: string | null;
-            /** @description One line, Korean. */
+            /** @description A one-line summary in Korean. */
             ko: string;
             /**
              * Format: int32
-             * @description When to send it again with the same id, ms: `busy` only.
+             * @description For `busy`: milliseconds to wait before retrying with the same id.
              */
             retry_after_ms?: number | null;
             /**
@@ -2220,95 +2241,95 @@ export interface components {
              * @description The HTTP status.
              */
             status: number;
-            /** @description One line, English. */
+            /** @description A one-line summary in English. */
             title: string;
             /** @description `/problems/{code}`. */
             type: string;
             verdict?: components["schemas"]["Verdict"] | null;
         };
-        /** @description A code that a refusal can have: where its `type` leads. */
+        /** @description An error code and its documentation. */
         ProblemCode: {
-            /** @description What a program does then, English. */
+            /** @description What a client should do next, in English. */
             advice: string;
-            /** @description The same, Korean. */
+            /** @description What a client should do next, in Korean. */
             advice_ko: string;
-            /** @description Behind `/problems/`. */
+            /** @description The `{code}` in `/problems/{code}`. */
             code: string;
-            /** @description What people are told, Korean. */
+            /** @description The message for users, in Korean. */
             ko: string;
-            /** @description What exactly, for a developer. */
+            /** @description The description for developers. */
             means: string;
             /**
              * Format: int32
-             * @description The HTTP status that it mostly comes with.
+             * @description The usual HTTP status.
              */
             status: number;
-            /** @description What people are told, English. */
+            /** @description The message for users, in English. */
             title: string;
         };
-        /** @description One way to sign in. */
+        /** @description An identity provider. */
         Provider: {
-            /** @description Goes into `/auth/{id}`. */
+            /** @description The `{provider}` in `/auth/{provider}`. */
             id: string;
-            /** @description For people. */
+            /** @description Display name. */
             label: string;
         };
-        /** @description The key of ours that browsers subscribe with. */
+        /** @description The cluster's VAPID public key. */
         PushKey: {
-            /** @description An `applicationServerKey`: base64url, uncompressed. */
+            /** @description An `applicationServerKey`: an uncompressed point in base64url. */
             key: string;
         };
-        /** @description A subscription at a push service, as the browser gives it (`PushSubscription`). */
+        /** @description A browser's `PushSubscription`. */
         PushSubscription: {
-            /** @description Its secret, base64url. */
+            /** @description The authentication secret, in base64url. */
             auth: string;
-            /** @description Where messages go. */
+            /** @description The push service URL. */
             endpoint: string;
-            /** @description Its key, base64url. */
+            /** @description The browser's public key, in base64url. */
             p256dh: string;
-            /** @description The key that it was made with, as `GET /api/v1/push` told it. */
+            /** @description The key from `GET /api/v1/push` that the subscription was created with. */
             server_key: string;
         };
-        /** @description Where one session hears of things. */
+        /** @description The push subscription of one session. */
         PushWish: {
-            /** @description The session's key, which stays good: it says which browser it is. */
+            /** @description The session's refresh token, which identifies the browser. It is not consumed. */
             key: string;
             to?: components["schemas"]["PushSubscription"] | null;
         };
-        /** @description A sale, and where its pictures are. */
+        /** @description A sale and its clip. */
         Receipt: components["schemas"]["Sale"] & {
             clip?: components["schemas"]["Clip"] | null;
-            /** @description False: another node may have the clip. */
+            /** @description False if nodes have separate stores, so that another node may have the clip. */
             shared: boolean;
         };
         /** @description A recording of an auction's stream. */
         Recording: {
             /** Format: int64 */
             bytes: number;
-            /** @description Its tracks (RFC 6381), once for each time that they changed. */
+            /** @description The codecs (RFC 6381), with one entry per track change. */
             codecs: string[];
             /** Format: int64 */
             duration_ms: number;
-            /** @description The same as one MP4 file; absent where the tracks changed in between. */
+            /** @description URL of the recording as one MP4 file. Absent if the tracks changed during it. */
             file?: string | null;
             /**
              * Format: int64
-             * @description When what is seen of it begins, unix ms.
+             * @description Start of the visible part, in Unix milliseconds.
              */
             from_ms: number;
-            /** @description False: browsers don't play the playlist (VP8 in MP4); `file` is for download, and some play it whole. */
+            /** @description False if browsers cannot play the playlist (VP8 in MP4). Use `file` instead. */
             hls: boolean;
-            /** @description Something is missing in it. */
+            /** @description Some media is missing. */
             lossy: boolean;
             /**
              * Format: int64
              * @description The node that recorded it.
              */
             node: number;
-            /** @description HLS. */
+            /** @description URL of the HLS playlist. */
             playlist: string;
             /**
-             * @description `live`: more comes. `whole`: it ended with its stream. `broken_off`: its node ended first.
+             * @description `live` (still growing), `whole` (ended with its stream) or `broken_off` (its node failed first).
              * @enum {string}
              */
             state: "live" | "whole" | "broken_off";
@@ -2317,17 +2338,17 @@ export interface components {
         /** @description An auction's recordings. */
         RecordingList: {
             items: components["schemas"]["Recording"][];
-            /** @description False: other nodes may have others, each its own. */
+            /** @description False if nodes have separate stores, so that other nodes may have other recordings. */
             shared: boolean;
         };
-        /** @description A reserve, opened after the close. */
+        /** @description The reserve price, revealed after the close. */
         ReserveBody: {
             /** Format: int64 */
             amount: number;
-            /** @description 64 hex digits: with the amount they make the seal of the `open` event. */
+            /** @description 64 hex digits. Salt and amount reproduce the commitment (`seal`) in the `open` event. */
             salt: string;
         };
-        /** @description Cut in proportion to the raise. */
+        /** @description Rush rule: each bid shortens the countdown in proportion to its raise. */
         RushBody: {
             /** Format: int64 */
             cut_per_raise_ppm: number;
@@ -2336,11 +2357,11 @@ export interface components {
             /** Format: int64 */
             floor_ms: number;
         };
-        /** @description A line of chat, as it was said. */
+        /** @description An archived chat message. */
         Said: {
             /**
              * Format: int64
-             * @description Unix ms.
+             * @description Unix milliseconds.
              */
             at_ms: number;
             /** Format: int64 */
@@ -2348,32 +2369,31 @@ export interface components {
             /** Format: int64 */
             cseq: number;
             from: string;
-            /** @description Who took it back. Only those who keep order see such lines. */
+            /** @description The moderator who deleted it. Only moderators see deleted messages. */
             gone_by?: string | null;
-            /** @description Whoever keeps order said it to all. */
+            /** @description The message is a moderator's announcement. */
             loud?: boolean;
-            /** @description What they are called by now; empty: they have closed their account. */
+            /** @description The sender's current display name. Empty if the account was deleted. */
             name: string;
             text: string;
         };
-        /** @description A page of what was said. */
+        /** @description A page of chat history. */
         SaidPage: {
-            /** @description The newest first. */
+            /** @description Newest first. */
             items: components["schemas"]["Said"][];
-            /** @description Ask again with it as `cursor`; `null`: that was all. */
+            /** @description Cursor of the next page, or `null` on the last page. */
             next?: string | null;
         };
         /**
-         * @description What was sold, to whom, for how much, and how it came to that.
+         * @description The public facts of a sale.
          *
-         *     Anyone may read it, and it is the same at every node: nothing belongs here that only some may know, or that a node says
-         *     of itself.
+         *     They are the same on every node and contain nothing private.
          */
         Sale: {
             auction: string;
-            /** @description The last ten bids that were accepted, oldest first. */
+            /** @description The last ten accepted bids, oldest first. */
             bids: components["schemas"]["Event"][];
-            /** @description The auction's last event; its `h` binds all before it. */
+            /** @description The auction's last event. Its hash `h` commits to all earlier events. */
             close: components["schemas"]["Event"];
             currency: string;
             /** Format: int64 */
@@ -2382,19 +2402,19 @@ export interface components {
             title: string;
             winner?: string | null;
         };
-        /** @description When it starts by itself. */
+        /** @description The time of an automatic start. */
         ScheduleInput: {
             /**
              * Format: int64
-             * @description Unix ms.
+             * @description Unix milliseconds.
              */
             start_at_ms: number;
         };
-        /** @description What the server says on a WebSocket. */
+        /** @description A WebSocket frame sent by the server. */
         ServerFrame: {
-            /** @description Where else this cluster can be reached, should this edge go. */
+            /** @description Base URLs of the other nodes, for failover. */
             edges: string[];
-            /** @description What it understands beyond what every edge does. */
+            /** @description Optional client frames that this edge supports. */
             hears: string[];
             /** Format: int64 */
             node: number;
@@ -2487,10 +2507,10 @@ export interface components {
             a: string;
             /**
              * Format: int64
-             * @description People who came so far, an estimate.
+             * @description Estimated number of unique viewers so far.
              */
             came?: number | null;
-            /** @description Whether a hidden reserve is met; only while there is one. */
+            /** @description Whether the hidden reserve is met. Absent if there is no reserve. */
             reserve_met?: boolean | null;
             /** @enum {string} */
             t: "counts";
@@ -2534,113 +2554,113 @@ export interface components {
             /** @enum {string} */
             t: "problem";
         };
-        /** @description A token, whom it proves, and the key to the next one. */
+        /** @description An access token, its user and the next refresh token. */
         Session: {
             /** Format: int64 */
             expires_at_ms: number;
-            /** @description Opens once. Kept secret, it keeps somebody signed in for as long as it is used now and then. */
+            /** @description The single-use refresh token. Keep it secret: regular use extends the session indefinitely. */
             key: string;
             token: string;
             user: components["schemas"]["User"];
         };
-        /** @description How a shard is recovered. */
+        /** @description Options of an unsafe recovery. */
         ShardRecovery: {
             dry_run?: boolean;
             force?: string | null;
             give_up_unreadable?: boolean;
         };
-        /** @description Somebody who may write nothing for a while. */
+        /** @description A muted user. */
         Silenced: {
             /**
              * Format: int64
-             * @description Unix ms.
+             * @description End of the mute, in Unix milliseconds.
              */
             until_ms: number;
             who: string;
         };
-        /** @description Extend when a bid comes close to the end. */
+        /** @description Soft-close rule: a bid near the deadline extends the auction. */
         SoftCloseBody: {
             /** Format: int32 */
             extensions_max: number;
             /**
              * Format: int64
-             * @description `window_ms` at least.
+             * @description At least `window_ms`.
              */
             reset_to_ms: number;
             /** Format: int64 */
             window_ms: number;
         };
-        /** @description A sale and its order, as it stood last. */
+        /** @description A sale and the latest state of its order. */
         Sold: {
             /**
              * Format: int64
-             * @description Minor units.
+             * @description In minor units.
              */
             amount: number;
             auction: string;
             /**
              * Format: int64
-             * @description When it last changed, unix ms; 0: it didn't since the hammer fell.
+             * @description Time of the last change in Unix milliseconds, or 0 if unchanged since the close.
              */
             changed_ms: number;
             currency: string;
             /**
              * Format: int32
-             * @description 1: the winner's; each later one is to the next bidder.
+             * @description 1 for the winner, and one more for each second-chance offer.
              */
             offer: number;
             seller: string;
             /**
-             * @description `open` (to be paid), `held` (paid, to be delivered), `settled`, `free` (nobody has it).
+             * @description `open` (awaiting payment), `held` (paid, awaiting delivery), `settled` or `free` (no buyer).
              * @enum {string}
              */
             stage: "open" | "held" | "settled" | "free";
             title: string;
-            /** @description To whom it is offered, or was last. */
+            /** @description The current or last buyer. */
             to: string;
         };
         /** @description A page of sales. */
         SoldPage: {
-            /** @description The newest first. */
+            /** @description Newest first. */
             items: components["schemas"]["Sold"][];
-            /** @description Ask again with it as `cursor`; `null`: that was all. */
+            /** @description Cursor of the next page, or `null` on the last page. */
             next?: string | null;
         };
-        /** @description The seller's stream. */
+        /** @description The seller's live video stream. */
         StreamBody: {
             id: string;
             /** Format: int64 */
             node: number;
         };
-        /** @description Where to publish, and with what. */
+        /** @description The URL and credential for publishing. */
         StreamKey: {
             /**
              * Format: int64
-             * @description Until when it opens a stream, unix ms. A stream that is up goes on.
+             * @description Expiry in Unix milliseconds. A stream that has already started continues.
              */
             expires_ms: number;
-            /** @description The bearer token: for publishing to this auction only. */
+            /** @description A bearer token that can only publish to this auction. */
             token: string;
-            /** @description This node's WHIP address of the auction; any other node's does as well. */
+            /** @description The auction's WHIP URL on this node. Any other node works too. */
             url: string;
         };
-        /** @description Where it may be put. */
+        /** @description A presigned upload URL. */
         UploadDoor: {
-            /** @description `PUT` the piece there within an hour. `null`: this cluster has no bucket; `PATCH` it here. */
+            /** @description `PUT` the chunk here within an hour. `null` if the cluster has no bucket, in which case use `PATCH`. */
             url?: string | null;
         };
-        /** @description From where on a piece is sent. */
+        /** @description The offset of a chunk. */
         UploadPiece: {
             /** Format: int64 */
             offset: number;
         };
-        /** @description Who a socket or a token speaks for. */
+        /** @description The authenticated user. */
         User: {
             id: string;
             name: string;
             roles: string[];
         };
-        /** @description The final answer to a command. */
+        /** @description The final result of a command. */
         Verdict: {
             code?: string | null;
             /** Format: int64 */
@@ -2660,7 +2680,7 @@ export interface components {
             /** Format: int64 */
             seq: number;
         };
-        /** @description Whether to hear of it. */
+        /** @description Whether to watch an auction. */
         Watch: {
             watching: boolean;
         };
@@ -2691,7 +2711,7 @@ export interface operations {
                     "application/json": unknown;
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -2707,7 +2727,7 @@ export interface operations {
             query?: {
                 /** @description At most 100. */
                 limit?: number;
-                /** @description `next` of the page before. */
+                /** @description The previous page's `next`. */
                 cursor?: string;
             };
             header?: never;
@@ -2761,7 +2781,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -2812,7 +2832,7 @@ export interface operations {
                     "application/json": unknown;
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -2850,7 +2870,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -2897,7 +2917,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -2935,7 +2955,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -2993,7 +3013,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3064,7 +3084,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3113,7 +3133,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3165,7 +3185,7 @@ export interface operations {
                     "application/json": unknown;
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3218,7 +3238,7 @@ export interface operations {
                     "application/json": unknown;
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3283,7 +3303,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3336,7 +3356,7 @@ export interface operations {
                     "application/json": unknown;
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3374,7 +3394,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3390,7 +3410,7 @@ export interface operations {
             query?: {
                 /** @description At most 100. */
                 limit?: number;
-                /** @description `next` of the page before. */
+                /** @description The previous page's `next`. */
                 cursor?: string;
             };
             header?: never;
@@ -3444,7 +3464,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3510,7 +3530,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3524,12 +3544,15 @@ export interface operations {
     getAuctions: {
         parameters: {
             query?: {
-                /** @description Comma-separated: `live` (with paused), `scheduled`, `closed`, `draft` (the caller's own). Default: all but drafts. */
+                /**
+                 * @description Comma-separated: `live` (includes paused), `scheduled`, `closed`, `draft` (the caller's own). The default is all
+                 *     but drafts.
+                 */
                 state?: string;
-                /** @description Only this seller's. */
+                /** @description Only this seller's auctions. */
                 seller?: string;
                 limit?: number;
-                /** @description `next` of the page before. */
+                /** @description The previous page's `next`. */
                 cursor?: string;
             };
             header?: never;
@@ -3574,7 +3597,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3589,7 +3612,7 @@ export interface operations {
         parameters: {
             query?: never;
             header?: {
-                /** @description The same call under the same key is done once. */
+                /** @description Requests with the same key are applied at most once. */
                 "Idempotency-Key"?: string;
             };
             path?: never;
@@ -3646,7 +3669,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3660,7 +3683,7 @@ export interface operations {
     getAuction: {
         parameters: {
             query?: {
-                /** @description Any replica that has at least this version will do; without it the read is linearizable. */
+                /** @description Allows any replica that has at least this version. Without it the read is linearizable. */
                 at_least?: number;
             };
             header?: never;
@@ -3698,7 +3721,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3714,7 +3737,7 @@ export interface operations {
             query?: never;
             header?: {
                 "If-Match"?: string;
-                /** @description The same call under the same key is done once. */
+                /** @description Requests with the same key are applied at most once. */
                 "Idempotency-Key"?: string;
             };
             path: {
@@ -3773,7 +3796,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3789,7 +3812,7 @@ export interface operations {
             query?: never;
             header?: {
                 "If-Match"?: string;
-                /** @description The same call under the same key is done once. */
+                /** @description Requests with the same key are applied at most once. */
                 "Idempotency-Key"?: string;
             };
             path: {
@@ -3851,7 +3874,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3900,7 +3923,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3915,7 +3938,7 @@ export interface operations {
         parameters: {
             query?: never;
             header?: {
-                /** @description The same call under the same key is done once. */
+                /** @description Requests with the same key are applied at most once. */
                 "Idempotency-Key"?: string;
             };
             path: {
@@ -3979,7 +4002,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -3994,7 +4017,7 @@ export interface operations {
         parameters: {
             query?: never;
             header?: {
-                /** @description The same call under the same key is done once. */
+                /** @description Requests with the same key are applied at most once. */
                 "Idempotency-Key"?: string;
             };
             path: {
@@ -4072,7 +4095,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4172,7 +4195,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4187,7 +4210,7 @@ export interface operations {
         parameters: {
             query?: never;
             header?: {
-                /** @description The same call under the same key is done once. */
+                /** @description Requests with the same key are applied at most once. */
                 "Idempotency-Key"?: string;
             };
             path: {
@@ -4228,7 +4251,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4268,7 +4291,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4284,7 +4307,7 @@ export interface operations {
             query?: {
                 /** @description At most 100. */
                 limit?: number;
-                /** @description `next` of the page before. */
+                /** @description The previous page's `next`. */
                 cursor?: string;
             };
             header?: never;
@@ -4349,7 +4372,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4365,7 +4388,7 @@ export interface operations {
             query?: {
                 /** @description At most 100. */
                 limit?: number;
-                /** @description `next` of the page before. */
+                /** @description The previous page's `next`. */
                 cursor?: string;
             };
             header?: never;
@@ -4421,7 +4444,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4479,7 +4502,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4494,7 +4517,7 @@ export interface operations {
         parameters: {
             query?: never;
             header?: {
-                /** @description The same call under the same key is done once. */
+                /** @description Requests with the same key are applied at most once. */
                 "Idempotency-Key"?: string;
             };
             path: {
@@ -4562,7 +4585,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4578,7 +4601,7 @@ export interface operations {
             query?: {
                 after?: number;
                 limit?: number;
-                /** @description Any replica that has at least this version will do; without it nothing that has happened is missing. */
+                /** @description Allows any replica that has at least this version. Without it the read is linearizable. */
                 at_least?: number;
             };
             header?: never;
@@ -4607,7 +4630,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4621,7 +4644,7 @@ export interface operations {
     getAuctionExport: {
         parameters: {
             query?: {
-                /** @description `local`: this node's own replica, whatever it has. */
+                /** @description `local` exports this node's replica, even if it is stale. */
                 replica?: string;
             };
             header?: never;
@@ -4659,7 +4682,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4674,7 +4697,7 @@ export interface operations {
         parameters: {
             query?: never;
             header?: {
-                /** @description The same call under the same key is done once. */
+                /** @description Requests with the same key are applied at most once. */
                 "Idempotency-Key"?: string;
             };
             path: {
@@ -4715,7 +4738,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4764,7 +4787,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4835,7 +4858,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4921,7 +4944,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -4980,7 +5003,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5029,7 +5052,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5118,7 +5141,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5133,7 +5156,7 @@ export interface operations {
         parameters: {
             query?: never;
             header?: {
-                /** @description The same call under the same key is done once. */
+                /** @description Requests with the same key are applied at most once. */
                 "Idempotency-Key"?: string;
             };
             path: {
@@ -5174,7 +5197,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5188,7 +5211,7 @@ export interface operations {
     getAuctionReceipt: {
         parameters: {
             query?: {
-                /** @description The `seq` of the close, if the caller has heard of it: no replica that is behind answers then. */
+                /** @description The `seq` of the close, if known. Excludes replicas that are behind it. */
                 at_least?: number;
             };
             header?: never;
@@ -5226,7 +5249,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5275,7 +5298,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5323,7 +5346,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5371,7 +5394,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5438,7 +5461,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5453,7 +5476,7 @@ export interface operations {
         parameters: {
             query?: never;
             header?: {
-                /** @description The same call under the same key is done once. */
+                /** @description Requests with the same key are applied at most once. */
                 "Idempotency-Key"?: string;
             };
             path: {
@@ -5490,7 +5513,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5505,7 +5528,7 @@ export interface operations {
         parameters: {
             query?: never;
             header?: {
-                /** @description The same call under the same key is done once. */
+                /** @description Requests with the same key are applied at most once. */
                 "Idempotency-Key"?: string;
             };
             path: {
@@ -5555,7 +5578,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5570,7 +5593,7 @@ export interface operations {
         parameters: {
             query?: never;
             header?: {
-                /** @description The same call under the same key is done once. */
+                /** @description Requests with the same key are applied at most once. */
                 "Idempotency-Key"?: string;
             };
             path: {
@@ -5607,7 +5630,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5683,7 +5706,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5734,7 +5757,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5763,7 +5786,7 @@ export interface operations {
                     "application/json": components["schemas"]["Provider"][];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5823,7 +5846,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5872,7 +5895,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5910,7 +5933,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -5959,7 +5982,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6015,7 +6038,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6075,7 +6098,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6129,7 +6152,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6143,11 +6166,11 @@ export interface operations {
     getMeAuctions: {
         parameters: {
             query?: {
-                /** @description `watching`, `bids`, `sales` or `bought`; without it all. */
+                /** @description `watching`, `bids`, `sales` or `bought`. All by default. */
                 what?: string;
                 /** @description At most 50. */
                 limit?: number;
-                /** @description `next` of the page before. */
+                /** @description The previous page's `next`. */
                 cursor?: string;
             };
             header?: never;
@@ -6210,7 +6233,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6270,7 +6293,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6326,7 +6349,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6404,7 +6427,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6420,7 +6443,7 @@ export interface operations {
             query?: {
                 /** @description At most 100. */
                 limit?: number;
-                /** @description `next` of the page before. */
+                /** @description The previous page's `next`. */
                 cursor?: string;
             };
             header?: never;
@@ -6465,7 +6488,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6543,7 +6566,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6599,7 +6622,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6657,7 +6680,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6724,7 +6747,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6738,11 +6761,11 @@ export interface operations {
     getOrders: {
         parameters: {
             query?: {
-                /** @description An id, or `all`: for operators and auditors. Without it one's own, sold and bought. */
+                /** @description A user id or `all`, for operators and auditors. The default is the caller's own sales and purchases. */
                 who?: string;
                 /** @description At most 100. */
                 limit?: number;
-                /** @description `next` of the page before. */
+                /** @description The previous page's `next`. */
                 cursor?: string;
             };
             header?: never;
@@ -6796,7 +6819,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6845,7 +6868,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6874,7 +6897,7 @@ export interface operations {
                     "application/json": components["schemas"]["ProblemCode"][];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6912,7 +6935,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -6926,23 +6949,23 @@ export interface operations {
     getSearch: {
         parameters: {
             query?: {
-                /** @description Words of the title, or how they begin. */
+                /** @description Words or word prefixes of the title. */
                 q?: string;
                 /** @description `live`, `scheduled` or `closed`. */
                 state?: string;
-                /** @description Only this seller's. */
+                /** @description Only this seller's auctions. */
                 seller?: string;
-                /** @description Only those in this currency. */
+                /** @description Only auctions in this currency. */
                 currency?: string;
-                /** @description Price at least, and at most, in minor units. */
+                /** @description Minimum price in minor units. `max` is the maximum. */
                 min?: number;
                 max?: number;
-                /** @description Began, ended, or to begin: from then on, and before then, unix ms. */
+                /** @description Earliest start or end time in Unix milliseconds, inclusive. `to_ms` is the exclusive upper bound. */
                 from_ms?: number;
                 to_ms?: number;
                 /** @description At most 100. */
                 limit?: number;
-                /** @description `next` of the page before. */
+                /** @description The previous page's `next`. */
                 cursor?: string;
             };
             header?: never;
@@ -6987,7 +7010,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -7052,7 +7075,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -7099,7 +7122,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -7149,7 +7172,7 @@ export interface operations {
                 };
                 content?: never;
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -7247,7 +7270,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -7309,7 +7332,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -7378,7 +7401,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -7439,7 +7462,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -7493,7 +7516,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -7568,7 +7591,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -7642,7 +7665,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -7680,7 +7703,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -7751,7 +7774,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -7802,7 +7825,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -7855,7 +7878,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;
@@ -7917,7 +7940,7 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
-            /** @description Any other refusal; `code` says which. */
+            /** @description Any other error, identified by `code`. */
             default: {
                 headers: {
                     [name: string]: unknown;

@@ -115,7 +115,7 @@ mod tests {
             detector.look(detector.window_start + WINDOW_MS);
             levels.push(char::from(b'0' + detector.steps()));
         }
-        frames
+        levels
     }
 
     #[track_caller]
