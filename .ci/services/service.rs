@@ -1,6 +1,6 @@
-//! A real server for a test, as a script beside this file starts it: in a folder of the test's own, until it is dropped.
+//! Runs an external service for a test, using the script of the same name in this directory.
 //!
-//! `#[path]` brings this file into the tests of several crates.
+//! Several crates include this file in their tests with `#[path]`.
 
 #![allow(
     dead_code,
@@ -14,7 +14,7 @@ use std::{
     process::Command,
 };
 
-/// A server that runs.
+/// A running service. Dropping it stops the service.
 pub(crate) struct Service {
     script: PathBuf,
     dir: PathBuf,
@@ -22,7 +22,7 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    /// Starts `name` with its state in `dir`, and these settings in its environment.
+    /// Starts the service `name` with its state in `dir` and `settings` as environment variables.
     pub(crate) fn start(name: &str, dir: &Path, settings: &[(&str, &str)]) -> Service {
         let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
         let mut scripts = above.map(|dir| dir.join(".ci/services").join(name));
@@ -46,12 +46,12 @@ impl Service {
         }
     }
 
-    /// What it says of itself: `REDIS` is `RUSHROOM_TEST_REDIS`.
+    /// A variable that the start script exported. `REDIS` reads `RUSHROOM_TEST_REDIS`.
     pub(crate) fn says(&self, name: &str) -> &str {
         &self.exports[name]
     }
 
-    /// The process ids of its servers, by name.
+    /// The ids of the service's processes, by name.
     pub(crate) fn pids(&self) -> BTreeMap<String, i32> {
         let run = self.dir.join(self.script.file_name().unwrap());
         let files = std::fs::read_dir(run)
@@ -67,7 +67,7 @@ impl Service {
         files.filter_map(pid).collect()
     }
 
-    /// `kill -SIGNAL` of all its servers.
+    /// Sends a signal to all of the service's processes.
     pub(crate) fn signal(&self, signal: &str) {
         let pids = self.pids().into_values().map(|pid| pid.to_string());
         let sent = Command::new("kill")
@@ -78,7 +78,7 @@ impl Service {
         assert!(sent.success(), "kill -{signal}");
     }
 
-    /// Brings back what was killed, where it was.
+    /// Restarts killed processes with the same state and ports.
     pub(crate) fn again(&self) {
         let started = Command::new(&self.script).arg("start").arg(&self.dir).output().unwrap();
         assert!(started.status.success(), "{}", String::from_utf8_lossy(&started.stderr));
@@ -87,7 +87,7 @@ impl Service {
 
 impl Drop for Service {
     fn drop(&mut self) {
-        // One that a test has stopped would not hear it.
+        // A process suspended with `STOP` would not react to the stop script.
         let _ = Command::new("kill")
             .arg("-CONT")
             .args(self.pids().values().map(i32::to_string))

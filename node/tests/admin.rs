@@ -1,4 +1,4 @@
-//! `rushroom admin` against real nodes: what an operator sees, what is refused, and a node that comes and goes.
+//! `rushroom admin` against a real cluster: output, refusals, membership changes and rolling restarts.
 
 use crate::common::{Cluster, PATIENCE, SHARDS, auction, run_admin};
 use client::Role;
@@ -9,13 +9,13 @@ use std::{
 };
 use testkit::timing;
 
-/// Runs one command against a node; its exit code, and what it printed.
+/// Runs an admin command, split at whitespace. Returns the exit code, stdout and stderr.
 fn admin(cluster: &Cluster, at: usize, words: &str) -> (i32, String, String) {
     let words: Vec<&str> = words.split_whitespace().collect();
     said(cluster, at, &words)
 }
 
-/// The same, of words that may be empty or hold spaces.
+/// Like `admin`, for arguments that are empty or contain spaces.
 fn said(cluster: &Cluster, at: usize, words: &[&str]) -> (i32, String, String) {
     run_admin(&cluster.nodes[at], words)
 }
@@ -26,7 +26,7 @@ fn json(cluster: &Cluster, words: &str) -> Value {
     serde_json::from_str(&out).unwrap()
 }
 
-/// What was changed, by the audit.
+/// The descriptions in the audit log.
 fn audited(cluster: &Cluster) -> Vec<String> {
     let overview = json(cluster, "ops list");
     let said = overview["audit"].as_array().unwrap();
@@ -43,7 +43,7 @@ async fn stable_cluster() -> Cluster {
     Cluster::start(&format!("[raft]\nelection_max_ms = {}", timing::window_ms(300))).await
 }
 
-/// Replicas on a node, by the overview.
+/// The number of replicas on a node, according to `status`.
 fn held(cluster: &Cluster, node: u64) -> u64 {
     let overview = json(cluster, "status");
     let nodes = overview["nodes"].as_array().unwrap();
@@ -53,11 +53,11 @@ fn held(cluster: &Cluster, node: u64) -> u64 {
         .map_or(0, |n| n["replicas"].as_u64().unwrap())
 }
 
-/// A weight of 0 empties a node. While moves are paused nothing comes of it: whoever waits for it gives up, and it can be taken
-/// back. What is taken back doesn't come after all once moves go on.
+/// Weight 0 moves all replicas off a node. While rebalancing is paused, `--wait` times out and the plan can be
+/// cancelled. A cancelled plan must not run when rebalancing resumes.
 fn a_weight_is_waited_for_and_taken_back(cluster: &Cluster) {
     let (had, come_true) = (held(cluster, 4), "done: the map has come true");
-    // command | exit code | what the operator is told | replicas of node 4 then
+    // command | exit code | expected in stderr | replicas on node 4 afterwards
     let table = [
         ("pause", 0, "", had),
         ("node weight 4 0 --wait --timeout 0", 4, "gave up waiting", had),
@@ -73,7 +73,7 @@ fn a_weight_is_waited_for_and_taken_back(cluster: &Cluster) {
     }
 }
 
-/// A cluster of three becomes four and three again, by what an operator types; each command by another node.
+/// Grows a cluster from three nodes to four and shrinks it again, sending the commands through different nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_comes_and_goes() {
     let mut cluster = Cluster::start("").await;
@@ -114,7 +114,7 @@ async fn a_node_comes_and_goes() {
     );
 }
 
-/// Command | exit code | what the operator is told.
+/// command | exit code | expected in stderr
 const REFUSED: &[(&str, i32, &str)] = &[
     ("node drain 9", 1, "refused [unknown_node]: there is no node 9"),
     (
@@ -177,7 +177,7 @@ async fn what_cannot_be_done_is_refused_with_its_reason() {
     for (words, expected, told) in REFUSED {
         let (code, _, err) = admin(&cluster, 0, words);
         assert!(code == *expected && err.contains(told), "{words}: {code} {err}");
-        // For programs, too.
+        // `--json` reports the same code.
         if let Some(code) = told.strip_prefix("refused [").and_then(|rest| rest.split(']').next()) {
             let (_, out, _) = admin(&cluster, 0, &format!("--json {words}"));
             let refused: Value = serde_json::from_str(&out).unwrap();
@@ -205,7 +205,7 @@ async fn what_cannot_be_done_is_refused_with_its_reason() {
     );
 }
 
-/// Each exception that an operator can make is kept with its owner, shown, and taken back; a node is let in by hand.
+/// Placement overrides are stored with their owner, listed and cleared. A manual join is validated.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn exceptions_are_kept_shown_and_taken_back() {
     let cluster = Cluster::start("").await;
@@ -237,7 +237,7 @@ async fn exceptions_are_kept_shown_and_taken_back() {
     );
 }
 
-/// Leadership goes where it is sent, and the tables are there.
+/// `shard transfer-leader` moves leadership to the given node, and the read-only commands print their tables.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_goes_where_it_is_sent() {
     let cluster = stable_cluster().await;
@@ -257,7 +257,7 @@ async fn leadership_goes_where_it_is_sent() {
         (0, format!("shard {id} is led by node {to}\n").as_str()),
         "{err}"
     );
-    // Away from there, to whoever can: it is in the audit, too.
+    // Without `--to`, any eligible replica takes over. This transfer is audited too.
     let (code, _, err) = admin(&cluster, 2, &format!("shard transfer-leader {id}"));
     assert_eq!(code, 0, "{err}");
     let audit = json(&cluster, "status")["audit"].to_string();
@@ -279,15 +279,15 @@ async fn leadership_goes_where_it_is_sent() {
     }
 }
 
-/// What an operator may not disturb without a reason: an auction that closes soon, and a shard's only majority. What was
-/// forced is in the audit, with why.
+/// A rolling restart refuses to disturb an auction that closes soon, or to break a shard's quorum. A forced restart is
+/// audited with its reason.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_is_restarted_only_when_nobody_feels_it() {
     let mut cluster = Cluster::start("").await;
     let api = cluster.api(0);
     let seller = api.guest("seller", Role::Seller).await.unwrap();
     let selling = api.with_token(&seller.token);
-    // It closes within 30 s for as long as this test can take.
+    // The deadline stays inside the 30 s `closes_soon` window for the whole test.
     selling.create(&auction("soon", 29_000)).await.unwrap();
     selling.start("soon").await.unwrap();
     let shard = u64::from(placement::shard_of("soon", SHARDS).0);
@@ -338,7 +338,7 @@ async fn a_node_is_restarted_only_when_nobody_feels_it() {
     assert_eq!((&audit["who"], &audit["why"]), (&"olga".into(), &"kernel hole".into()));
     assert!(cluster.logs().contains("rushroom::audit"), "no line in any log");
 
-    // Two of three are a majority, one isn't.
+    // With one of three nodes down, restarting another would lose the quorum.
     let third = (leader % 3 + 1) as usize;
     cluster.kill(&[third - 1]);
     let asked = if third == 1 { 1 } else { 0 };
@@ -349,7 +349,7 @@ async fn a_node_is_restarted_only_when_nobody_feels_it() {
     assert!(err.contains("refused [not_whole]"), "{err}");
 }
 
-/// Who leads a shard, by the overview.
+/// The id of a shard's leader, according to `shard list`.
 fn leader(cluster: &Cluster, shard: u32) -> u64 {
     let shards = json(cluster, "shard list");
     let shards = shards["shards"].as_array().unwrap();
@@ -357,7 +357,7 @@ fn leader(cluster: &Cluster, shard: u32) -> u64 {
     one["leader"].as_u64().unwrap()
 }
 
-/// Where something always closes soon, a node that waits to be restarted hands over what is calm meanwhile.
+/// While one shard's imminent close delays a restart, the node transfers the leadership of its other shards.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_waits_hands_over_what_is_calm() {
     let cluster = stable_cluster().await;
@@ -392,7 +392,7 @@ async fn a_node_that_waits_hands_over_what_is_calm() {
     cluster.assert_no_panic();
 }
 
-/// A node that has just started knows an older map than the others: what it shows is the newest all the same, or it says so.
+/// A restarted node holds a stale cluster map. It must still report the latest map, or flag its response as stale.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_has_just_started_shows_the_newest_map() {
     let mut cluster = Cluster::start("").await;
@@ -403,7 +403,7 @@ async fn a_node_that_has_just_started_shows_the_newest_map() {
         assert_eq!(code, 0, "{err}");
         let wanted = json(&cluster, "status")["version"].as_u64().unwrap();
         let grpc = cluster.nodes[2].grpc.clone();
-        // Asked again and again from before it serves until it has answered.
+        // Poll from before the node listens, to catch its very first response.
         let asking = tokio::task::spawn_blocking(move || {
             let until = std::time::Instant::now() + crate::common::PATIENCE;
             loop {
@@ -425,7 +425,7 @@ async fn a_node_that_has_just_started_shows_the_newest_map() {
     cluster.assert_no_panic();
 }
 
-/// A node that comes back elsewhere is found: by operators, and by the shards that need it for a majority.
+/// A node that restarts at a new address is found by admin commands and by the shards that need it for a quorum.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_has_moved_is_found_again() {
     let mut cluster = Cluster::start("").await;

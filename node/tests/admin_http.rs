@@ -1,12 +1,12 @@
-//! The operator's API over HTTP against real nodes: what each change would do, news as they come, which builds run, a node that
-//! is let in by hand, a shard's image, and the same image put back after every disk was lost.
+//! The HTTP admin API against a real cluster: dry runs of every change, server-sent events, versions, manual joins, and
+//! the backup and restore of a shard after the loss of all disks.
 
 use crate::common::{Cluster, PATIENCE, SECRET, SHARDS, auction, people, stamped};
 use reqwest::{Client, Method, RequestBuilder, Response};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-/// An operator at a node.
+/// An admin API client with an operator's token.
 struct Olga {
     http: Client,
     token: String,
@@ -35,7 +35,7 @@ impl Olga {
         told(self.ask(cluster, 0, Method::GET, path)).await.1
     }
 
-    /// The place of the node that leads a shard, as itself says.
+    /// The index of the node that considers itself the shard's leader.
     async fn leader(&self, cluster: &Cluster, shard: u32) -> usize {
         let until = Instant::now() + PATIENCE;
         loop {
@@ -50,7 +50,7 @@ impl Olga {
         }
     }
 
-    /// Puts an image back.
+    /// Builds a request that restores `shard` from the backup `image`.
     fn put(&self, cluster: &Cluster, shard: u32, query: &str, image: &[u8]) -> RequestBuilder {
         let ask = self.ask(cluster, 0, Method::POST, &format!("shards/{shard}/restore{query}"));
         ask.header("content-type", "application/octet-stream")
@@ -67,7 +67,7 @@ async fn told(request: RequestBuilder) -> (u16, Value) {
     (response.status().as_u16(), response.json().await.unwrap())
 }
 
-/// The names of a stream's events, and the data of the last.
+/// Reads a server-sent event stream to its end. Returns the event names and the data of the last event.
 async fn steps(request: RequestBuilder) -> (Vec<String>, Value) {
     let response = request.header("accept", "text/event-stream").send().await.unwrap();
     let text = response.text().await.unwrap();
@@ -79,7 +79,7 @@ async fn steps(request: RequestBuilder) -> (Vec<String>, Value) {
     (all("event:"), last)
 }
 
-/// The next event of a stream that goes on. Comments, which only keep it open, are none.
+/// The next event of an open stream, skipping keep-alive comments.
 async fn next(stream: &mut Response, read: &mut Vec<u8>) -> Value {
     loop {
         let Some(end) = read.windows(2).position(|two| two == b"\n\n") else {
@@ -111,7 +111,7 @@ async fn joins_and_versions(olga: &Olga, cluster: &Cluster) {
         let ask = json!({"change": node, "dry_run": dry_run});
         olga.ask(cluster, 1, Method::POST, "changes").json(&ask)
     };
-    // An older build would stop itself: it isn't let in.
+    // An older build is refused, because it would shut down after joining.
     let (status, why) = told(join(newest - 1, false)).await;
     assert_eq!(
         (status, &why["refused"]["may_be_forced"]),
@@ -126,7 +126,7 @@ async fn joins_and_versions(olga: &Olga, cluster: &Cluster) {
     );
 }
 
-/// A backup that is only shown: nothing is put, and nobody reads of it in the audit.
+/// A dry-run backup writes no file and no audit entry.
 async fn shown_only(olga: &Olga, cluster: &Cluster) {
     let folder = cluster.nodes[0].home.join("kept");
     let shown = std::process::Command::new(env!("CARGO_BIN_EXE_rushroom"))
@@ -155,7 +155,7 @@ async fn shown_only(olga: &Olga, cluster: &Cluster) {
     assert!(!olga.audit(cluster).await.contains("copied"));
 }
 
-/// The shard's image, by its leader; others say who that is.
+/// Downloads a backup from the shard's leader. A follower must refuse and name the leader.
 async fn image(olga: &Olga, cluster: &Cluster, shard: u32) -> Vec<u8> {
     let path = format!("shards/{shard}/image");
     let leads = olga.leader(cluster, shard).await;
@@ -184,7 +184,7 @@ async fn image(olga: &Olga, cluster: &Cluster, shard: u32) -> Vec<u8> {
     body
 }
 
-/// What is there isn't given up without a reason; what is no image of this shard is never taken.
+/// A restore discards existing data only when forced, and never accepts a truncated backup or another shard's.
 async fn what_is_there_is_kept(olga: &Olga, cluster: &Cluster, shard: u32, image: &[u8]) {
     let other = shard % SHARDS + 1;
     let refused = async |request: RequestBuilder, code: &str| {
@@ -235,7 +235,7 @@ async fn a_shard_goes_out_and_comes_back_over_http() {
     let until = Instant::now() + PATIENCE;
     let (status, shown) = loop {
         let answer = told(olga.put(&cluster, shard, "?dry_run=true", &image)).await;
-        // A shard that isn't led yet isn't known to be empty.
+        // The restore is refused until the shard has a leader that can confirm it is empty.
         if answer.0 == 200 || Instant::now() > until {
             break answer;
         }
@@ -269,13 +269,13 @@ async fn a_shard_goes_out_and_comes_back_over_http() {
     cluster.assert_no_panic();
 }
 
-/// What is wanted | how, beside being only shown | status | what is told.
+/// change | extra request fields (always a dry run) | status | expected in the response
 const CHANGES: &[(&str, &str, u16, &str)] = &[
     (r#"{"kind": "drain", "node": 1}"#, "{}", 200, r#""from":1"#),
     (r#"{"kind": "drain", "node": 9}"#, "{}", 409, "unknown_node"),
     (r#"{"kind": "resume", "node": 1}"#, "{}", 200, r#""leaders":[]"#),
     (r#"{"kind": "resume", "node": 9}"#, "{}", 409, "unknown_node"),
-    // Of 8 shards with equal weights it leads 3 at most, with this weight 5 at least.
+    // Node 1 leads at most 3 of the 8 shards with equal weights, and at least 5 with this weight.
     (r#"{"kind": "weight", "node": 1, "weight": 3}"#, "{}", 200, r#""to":1"#),
     (
         r#"{"kind": "weight", "node": 1, "weight": 10001}"#,
@@ -388,7 +388,7 @@ const CHANGES: &[(&str, &str, u16, &str)] = &[
     ),
 ];
 
-/// What would come of each kind of change, and why others are refused; nothing is stored, nobody reads of it in the audit.
+/// Dry-runs every row of `CHANGES`, and checks that nothing is stored or audited.
 async fn changes_are_shown(olga: &Olga, cluster: &Cluster) {
     for (change, how, expected, said) in CHANGES {
         let mut ask: Value = serde_json::from_str(how).unwrap();
@@ -410,13 +410,13 @@ async fn changes_are_shown(olga: &Olga, cluster: &Cluster) {
     );
 }
 
-/// A shard's leadership goes where it is sent; before that it is shown, and refused where it can't be.
+/// A leadership transfer is refused for an unknown node or shard, supports a dry run, and is audited.
 async fn leadership_is_sent(olga: &Olga, cluster: &Cluster) {
     let shards = olga.get(cluster, "overview").await["shards"].clone();
     let shards = shards.as_array().unwrap();
     let shard = shards.iter().find(|one| one["id"] == 1).unwrap();
     let replicas = shard["replicas"].as_array().unwrap();
-    // Not the first, to which it may go home by itself meanwhile.
+    // Avoid the first replica: it is the preferred leader and may take over by itself.
     let to = replicas.iter().rev().find(|node| **node != shard["leader"]).unwrap();
     let send = |shard: u32, ask: Value| {
         let ask = olga
@@ -442,7 +442,7 @@ async fn leadership_is_sent(olga: &Olga, cluster: &Cluster) {
     assert_eq!((&last["who"], &last["what"]), (&json!("olga"), &json!(said)), "{last}");
 }
 
-/// The stream at one node tells how things are, and again when something changed, whichever node was asked for the change.
+/// The event stream sends the current overview, then a new one after each change, even one made through another node.
 async fn news_are_told(olga: &Olga, cluster: &Cluster) {
     let mut stream = olga.ask(cluster, 0, Method::GET, "events").send().await.unwrap();
     let kind = stream.headers()["content-type"].to_str().unwrap();
@@ -455,7 +455,7 @@ async fn news_are_told(olga: &Olga, cluster: &Cluster) {
         let (status, done) = told(olga.ask(cluster, 1, Method::POST, "changes").json(&ask)).await;
         assert_eq!((status, &done["stored"]), (200, &json!(true)), "{done}");
         let version = done["version"].as_u64().unwrap() + 1;
-        // Other news may come before, who leads what for one.
+        // Unrelated updates, such as leader changes, may arrive first.
         while seen["version"].as_u64() < Some(version) {
             let now = next(&mut stream, &mut read).await;
             assert_ne!(now, seen, "what didn't change is told again");

@@ -1,10 +1,10 @@
-//! One node and nothing beside it: the smallest cluster there is.
+//! A single-node cluster.
 
 use crate::common::{Cluster, PATIENCE, SHARDS, auction, people};
 use std::time::{Duration, Instant};
 
-/// A shard that rested has one replica and sends no message that would wake it: a bid's clock ran, and every page was told that
-/// it stood.
+/// A quiesced shard with one replica sends no Raft message that would wake it. Its clock must still be reported as
+/// running once an auction starts.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_clock_is_told_as_it_runs_after_a_rest() {
     let cluster = Cluster::alone("[raft]\nrest_after_ms = 200").await;

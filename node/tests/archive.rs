@@ -1,4 +1,4 @@
-//! What is over is found again: at every node, after restarts, and by all nodes in one Cassandra that dies in the middle of it.
+//! The archive: search and history on every node, after restarts, and with a shared Cassandra that hangs and crashes.
 
 use crate::common::{
     Cluster, PATIENCE, SECRET, SHARDS, auction,
@@ -20,7 +20,7 @@ use std::{
 };
 use testkit::timing;
 
-/// The ids that a node finds, once they are as wanted: `path` is behind `/api/v1/`.
+/// Polls `/api/v1/{path}` until it lists exactly the auctions `wanted`, and returns the page.
 async fn found(cluster: &Cluster, place: usize, path: &str, who: Option<&Session>, wanted: &[&str]) -> Value {
     let until = Instant::now() + PATIENCE;
     loop {
@@ -55,14 +55,14 @@ async fn sell(api: &Api, id: &str, title: &str, ms: u64) {
     api.create(&lot).await.unwrap();
 }
 
-/// When the lamp and the jar began, and when the jar was over, unix ms, as a node says.
+/// The start times of "lamp" and "jar" and the close time of "jar" in one node's archive, in Unix ms.
 async fn times(cluster: &Cluster, place: usize) -> [u64; 3] {
     let begun = found(cluster, place, "search", None, &["lamp", "jar"]).await;
     let over = found(cluster, place, "search?state=closed", None, &["jar"]).await;
     [&begun["items"][0], &begun["items"][1], &over["items"][0]].map(|item| item["at_ms"].as_u64().unwrap())
 }
 
-/// Searches by time, around when the lamp began.
+/// Checks the time filters on either side of the start of "lamp".
 async fn before_and_after(cluster: &Cluster, lamp: u64) {
     for (bound, wanted) in [("from_ms", "lamp"), ("to_ms", "jar")] {
         found(cluster, 1, &format!("search?{bound}={lamp}"), None, &[wanted]).await;
@@ -77,7 +77,7 @@ async fn what_is_over_is_found_at_every_node_and_after_restarts() {
     sell(&selling, "jar", "달항아리 · Moon jar", timing::window_ms(3_000)).await;
     sell(&selling, "lamp", "Paper lamp", 600_000).await;
     sell(&selling, "draft", "Moon draft", 600_000).await;
-    // Nobody has seen it, and nobody shall.
+    // A cancelled draft was never public and must stay hidden.
     sell(&selling, "given-up", "Moon that never was", 600_000).await;
     selling.cancel("given-up", "").await.unwrap();
     cluster.api(1).auction("given-up").await.unwrap_err();
@@ -111,7 +111,7 @@ async fn what_is_over_is_found_at_every_node_and_after_restarts() {
     }
     found(&cluster, 2, "me/history", Some(&bidders[0]), &["jar"]).await;
     found(&cluster, 2, "me/history", Some(&bidders[1]), &[]).await;
-    // How a live one stands is its shard's word.
+    // A live auction's price comes from its shard, not from the archive.
     cluster
         .api(0)
         .with_token(&bidders[1].token)
@@ -122,13 +122,13 @@ async fn what_is_over_is_found_at_every_node_and_after_restarts() {
     while found(&cluster, 2, "search?q=lamp", None, &["lamp"]).await["items"][0]["auction"]["price"] != 7_000 {
         assert!(Instant::now() < until);
     }
-    // When what began and ended: each archive has its own, and all say the same.
+    // Each node has its own archive, but the timestamps must agree.
     let known = times(&cluster, 0).await;
     assert!(known[0] > known[1] && known[2] > known[1], "{known:?}");
     assert_eq!(times(&cluster, 1).await, known);
     assert_eq!(times(&cluster, 2).await, known);
     before_and_after(&cluster, known[0]).await;
-    // One node comes back, another loses its archive and makes it anew.
+    // One node restarts with its archive. The other loses its archive and rebuilds it.
     cluster.kill(&[1, 2]);
     std::fs::remove_dir_all(cluster.nodes[2].home.join("data/archive")).unwrap();
     cluster.start_all().await;
@@ -140,7 +140,7 @@ async fn what_is_over_is_found_at_every_node_and_after_restarts() {
     cluster.assert_no_panic();
 }
 
-/// What a node tells somebody, once it is as wanted.
+/// Polls `/api/v1/{path}` with `token` until the items satisfy `wanted`.
 async fn told(cluster: &Cluster, place: usize, path: &str, token: &str, wanted: impl Fn(&[Value]) -> bool) {
     let until = Instant::now() + PATIENCE;
     loop {
@@ -158,7 +158,7 @@ fn texts(lines: &[Value]) -> Vec<&str> {
     lines.iter().map(|line| line["text"].as_str().unwrap()).collect()
 }
 
-/// Says `lines` about the jar, and returns the one that is `wanted` once all hear it.
+/// Sends `lines` to the chat of "jar", and waits for the broadcast of the message `wanted`.
 async fn say(cluster: &Cluster, who: &Session, lines: &[&str], wanted: &str) -> ChatLine {
     let (socket, mut heard) = Socket::open(SocketOptions {
         nodes: vec![cluster.nodes[1].http.clone()],
@@ -214,7 +214,7 @@ async fn what_was_said_and_done_is_found_at_every_node() {
             texts(lines) == ["line 3", "line 1"]
         })
         .await;
-        // Who keeps order sees what was taken back, and by whom.
+        // The seller moderates the chat, and so sees the deleted message and who deleted it.
         let all = |lines: &[Value]| {
             texts(lines) == ["line 3", "line 2", "line 1"] && lines[1]["gone_by"] == seller.user.id.as_str()
         };
@@ -231,7 +231,7 @@ async fn what_was_said_and_done_is_found_at_every_node() {
     cluster.assert_no_panic();
 }
 
-/// All that the archive has of an auction, once it has so many events; each must be there once.
+/// Waits until the archive holds at least `many` events of an auction, and checks for gaps and duplicates.
 async fn archived(archive: &Archive, id: &str, many: u64) {
     let until = Instant::now() + PATIENCE;
     loop {
@@ -241,7 +241,7 @@ async fn archived(archive: &Archive, id: &str, many: u64) {
                 .iter()
                 .map(|event| serde_json::from_str::<Value>(event).unwrap()["seq"].as_u64().unwrap())
                 .collect();
-            // None twice. (Time that the clock was held is an event, too.)
+            // Clock stalls are events too, so there may be more than `many`.
             assert_eq!(seqs, (1..=events.len() as u64).collect::<Vec<_>>());
             return;
         }
@@ -250,7 +250,7 @@ async fn archived(archive: &Archive, id: &str, many: u64) {
     }
 }
 
-/// Whether some node says that the archive is away; all must be ready.
+/// Whether any node's `/readyz` warns about the archive. Every node must still be ready.
 async fn warned(cluster: &Cluster) -> bool {
     let mut said = String::new();
     for node in &cluster.nodes {
@@ -288,7 +288,7 @@ async fn cassandra_hangs_and_dies_and_misses_nothing() {
     for (ends, begins) in [("STOP", "CONT"), ("KILL", "")] {
         cassandra.signal(ends);
         let meanwhile = bid(20).await;
-        // Whoever leads the auction's shard has noticed, and all are as ready as before.
+        // The shard's leader reports the outage, and all nodes stay ready.
         let until = Instant::now() + PATIENCE;
         while !warned(&cluster).await {
             assert!(Instant::now() < until, "{ends}: nobody says so");
@@ -317,7 +317,7 @@ async fn cassandra_hangs_and_dies_and_misses_nothing() {
 
 const LAST_WORDS: &str = "is anybody there";
 
-/// A line that all nodes die with, once one of them has it written down.
+/// Sends a chat message, waits until it is in one node's on-disk outbox, and kills all nodes.
 async fn said_before_all_died(cluster: &mut Cluster, who: &Session) {
     say(cluster, who, &[LAST_WORDS], LAST_WORDS).await;
     let written = |node: &crate::common::Node| {
@@ -350,12 +350,12 @@ async fn what_is_over_is_shown_where_one_node_is_left() {
     };
     assert_eq!(asked("jar?at_least=2").await, 200, "its own replica has it all");
     cluster.kill(&[0, 1]);
-    // How a live one stands nobody can know now; what is over stays so.
+    // Without a quorum a live auction is unavailable, but a closed one is immutable and can still be read.
     let answers = tokio::join!(asked("jar"), asked("jar/events"), asked("lamp"));
     assert_eq!(answers, (200, 200, 503));
 }
 
-/// One auction in each shard, all of which are over in a moment; the bidder has bid 2,000 in each.
+/// Starts one short auction on each shard and bids 2,000 on it.
 async fn one_in_each_shard(cluster: &Cluster, seller: &Session, bidder: &Session) -> Vec<String> {
     let of = |shard| {
         let mut names = (0..).map(|n| format!("jar-{n}"));
@@ -373,7 +373,7 @@ async fn one_in_each_shard(cluster: &Cluster, seller: &Session, bidder: &Session
     ids
 }
 
-/// All pages of what a node finds, as ids in order, and the shards that it says are missing.
+/// Reads all pages of a listing. Returns the sorted ids and the shards reported as missing.
 async fn all_pages(node: &str, path: &str, token: &str) -> (Vec<String>, BTreeSet<u64>) {
     let (mut ids, mut missing, mut cursor) = (Vec::new(), BTreeSet::new(), String::new());
     loop {
@@ -392,7 +392,8 @@ async fn all_pages(node: &str, path: &str, token: &str) -> (Vec<String>, BTreeSe
     (ids, missing)
 }
 
-/// Waits until a node finds these auctions but for those of shards that are `missing`, if any may be.
+/// Waits until a node lists all `ids` except those on shards it reports missing. It must report none if and only if
+/// `is_whole`.
 async fn finds(node: &str, path: &str, token: &str, ids: &[String], is_whole: bool) {
     let until = Instant::now() + PATIENCE;
     loop {
@@ -435,16 +436,16 @@ async fn all_is_found_where_no_node_has_every_shard() {
         }
     }
     let last = cluster.nodes[3].http.clone();
-    // Each shard has a replica left that speaks for it.
+    // Every shard still has a replica that can serve the search.
     cluster.kill(&[1]);
     finds(&last, "search?state=closed", token, &ids, true).await;
-    // The last node says what it can't know.
+    // The last node reports the shards that it cannot reach.
     cluster.kill(&[0, 2]);
     finds(&last, "search?state=closed", token, &ids, false).await;
     cluster.assert_no_panic();
 }
 
-/// Whoever has an account takes along what they bought, bid and said.
+/// An account's data export contains its orders, bids and chat messages.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_somebody_did_is_in_their_export() {
     let home = tempfile::tempdir().unwrap();

@@ -1,10 +1,10 @@
-//! Who may do what to what: every operation that the API's description names, and what is said on a socket, tried by everybody at a real node.
+//! The authorization matrix: every OpenAPI operation and the WebSocket frames, tried by every role against a real node.
 //!
-//! Each cell is a call of its own to an auction of its own, in a phase in which the seller could do it, so that nothing but
-//! authority decides. `+`: not refused for who asks, whatever else may be wrong; `1`: 401; `3`: 403,
-//! `4`: 404, where a sale is kept from them; `-`: that auction isn't open (yet), where a draft is.
+//! Each cell is one request on a fresh auction, in a phase where the seller could make it, so only authorization
+//! decides. `+`: not refused because of the caller (it may fail for another reason); `1`: 401; `3`: 403; `4`: 404,
+//! which also hides a sale; `-`: `not_open`, which hides a draft.
 //!
-//! Deliberately absent: somebody on the air. Sessions of video and recordings are asked for where there are none.
+//! No stream is published, so the media sessions and recordings that are requested do not exist.
 
 use crate::common::{
     Cluster, PATIENCE, SECRET, auction,
@@ -25,8 +25,8 @@ use std::{
 use tokio::time::{sleep, timeout};
 use tokio_tungstenite::{connect_async, tungstenite::Message};
 
-/// Who asks: nobody, a guest who bids, another seller, the auction's seller, somebody with an account, a moderator, an operator, an auditor, and a
-/// viewer, from whom bidding and selling were taken away.
+/// The callers: a guest bidder, another seller, the auction's seller, a member, a moderator, an operator, an auditor,
+/// and a member who may neither bid nor sell.
 const PEOPLE: [(&str, Rights); 8] = [
     ("guest-ann", Rights::BIDDER),
     ("guest-bob", SELLS),
@@ -39,10 +39,10 @@ const PEOPLE: [(&str, Rights); 8] = [
 ];
 const SELLS: Rights = Rights::BIDDER.and(Rights::SELLER);
 
-/// What is put up for sale, and what a draft is changed into.
+/// The request body for creating an auction or editing a draft.
 const LOT: &str = r#"{"title":"Tea","currency":"KRW","start_price":1000,"duration_ms":60000,"version":1}"#;
 
-/// operation | phase | body | a letter for nobody and for each of `PEOPLE`
+/// operation | phase | body | outcome for an anonymous caller and for each of `PEOPLE`
 #[rustfmt::skip]
 const CELLS: &[(&str, &str, &str, &str)] = &[
     ("get /.well-known/jwks.json", "", "{}", "+++++++++"),
@@ -146,7 +146,7 @@ const CELLS: &[(&str, &str, &str, &str)] = &[
     ("post /whip/{id}", "live", "{}", "133+33333"),
 ];
 
-/// What is said on a socket | what answers it | phase | a letter for nobody and for each of `PEOPLE`
+/// client frame | type of the reply | phase | outcome for an anonymous caller and for each of `PEOPLE`
 #[rustfmt::skip]
 const FRAMES: &[(&str, &str, &str, &str)] = &[
     (r#"{"t":"join","a":"{id}"}"#, "snap", "live", "+++++++++"),
@@ -155,18 +155,18 @@ const FRAMES: &[(&str, &str, &str, &str)] = &[
     (r#"{"t":"chat","a":"{id}","id":"c","text":"How old is it?"}"#, "chat", "live", "1++++++++"),
 ];
 
-/// 64 red pixels by 64, as PNG.
+/// A red 64 × 64 PNG.
 const PHOTO: &str = "iVBORw0KGgoAAAANSUhEUgAAAEAAAABACAIAAAAlC+aJAAAAS0lEQVR42u3PQQkAAAgAsetfWiP4FgYrsKZeS0BAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEDgsqnc8OJg6Ln3AAAAAElFTkSuQmCC";
 
 const BIDDER: usize = 0;
 const ITS_SELLER: usize = 2;
 
-/// Nobody, and each of `PEOPLE`.
+/// The anonymous caller (`None`), then each index into `PEOPLE`.
 fn everybody() -> impl Iterator<Item = Option<usize>> {
     std::iter::once(None).chain((0..PEOPLE.len()).map(Some))
 }
 
-/// As the nodes make them.
+/// A token issuer with the cluster's secret.
 fn tokens() -> Tokens {
     Tokens::new(&router::Options {
         token_secret: router::Secret::of(SECRET.as_bytes()),
@@ -181,14 +181,14 @@ struct Scene {
 }
 
 impl Scene {
-    /// Who asks about a lot. Somebody new each time, so that nobody's limits are reached.
+    /// A token for the role `who`. The user id differs for each auction, so no per-user limit is reached.
     fn token(&self, who: usize, lot: &str) -> String {
         let (name, rights) = PEOPLE[who];
         let id = Id::parse(&format!("{name}-{lot}")).unwrap();
         self.tokens.mint(&id, name, rights).unwrap().0
     }
 
-    /// A lot, as far as is wanted.
+    /// Creates an auction and advances it to `phase`.
     async fn lot(&self, id: &str, phase: &str) {
         let mut lot = auction(id, 3_600_000);
         lot.buy_now = Some(5_000);
@@ -223,7 +223,7 @@ impl Scene {
         }
     }
 
-    /// Another lot, as far as is wanted.
+    /// Returns a fresh auction id. Creates the auction in `phase` unless that is empty.
     async fn next(&self, lot: &mut usize, phase: &str) -> String {
         *lot += 1;
         let id = format!("lot{lot}");
@@ -233,7 +233,7 @@ impl Scene {
         id
     }
 
-    /// Begins to send a picture of a lot: its upload.
+    /// Starts an image upload for an auction and returns the upload id.
     async fn upload(&self, lot: &str) -> String {
         let begun = self.http.post(format!("{}/api/v1/auctions/{lot}/goods", self.url));
         let begun = begun.bearer_auth(self.token(ITS_SELLER, lot));
@@ -243,7 +243,7 @@ impl Scene {
         at.rsplit('/').next().unwrap().to_owned()
     }
 
-    /// A picture of a lot, once everybody sees it.
+    /// Uploads an image, waits until it is processed, and returns its id.
     async fn picture(&self, lot: &str) -> String {
         let good = self.upload(lot).await;
         let sent = self.http.patch(format!("{}/api/v1/uploads/{good}", self.url));
@@ -263,7 +263,7 @@ impl Scene {
         }
     }
 
-    /// Where an operation is asked about a lot, and about what there is of it.
+    /// Fills in the path parameters, creating the upload or image that the path refers to.
     async fn at(&self, path: &str, lot: &str) -> String {
         let is_admins = path.contains("/admin/");
         let mut at = path
@@ -280,7 +280,7 @@ impl Scene {
         at.replace("{file}", "all.mp4")
     }
 
-    /// What becomes of a frame by each.
+    /// Sends a frame as each caller and returns the row of outcomes.
     async fn told(&self, lot: &mut usize, frame: &str, answer: &str, phase: &str) -> String {
         let url = self.url.replacen("http", "ws", 1) + "/ws";
         let mut row = String::new();
@@ -311,7 +311,7 @@ impl Scene {
         row
     }
 
-    /// What becomes of a call by each.
+    /// Sends a request as each caller and returns the row of outcomes.
     async fn row(&self, lot: &mut usize, operation: &str, phase: &str, body: &str) -> String {
         let (method, path) = operation.split_once(' ').unwrap();
         let mut row = String::new();
@@ -391,7 +391,7 @@ async fn everybody_may_what_they_may_and_nothing_else() {
     cluster.assert_no_panic();
 }
 
-/// Operators take bidding and selling away from somebody, and give them back: the next token says so.
+/// An operator revokes and restores the bidder and seller roles. Each change applies from the next token refresh.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_may_neither_bid_nor_sell_is_a_viewer_until_operators_say_otherwise() {
     let home = tempfile::tempdir().unwrap();
@@ -408,7 +408,7 @@ async fn who_may_neither_bid_nor_sell_is_a_viewer_until_operators_say_otherwise(
     as_vic(&vic).create(&auction("vics", 600_000)).await.unwrap();
     let account = format!("/api/v1/admin/people/{}", vic["user"]["id"].as_str().unwrap());
     let judge = async |roles: &Value| ask(node, "PUT", &account, &olga, json!({ "roles": roles })).await;
-    // what operators say | may bid | may sell
+    // roles | may bid | may sell
     for (roles, bids, sells) in [
         (json!(["member"]), false, false),
         (json!(["member", "bidder"]), true, false),

@@ -1,16 +1,16 @@
-//! Backups of a living cluster into a real S3 server, by the command line: taken under bids, listed, verified, and found out
-//! when somebody changed an object.
+//! `rushroom admin backup` and `restore` against a live cluster and a real S3 server, including the detection of
+//! tampered objects.
 
 use crate::common::{Cluster, SHARDS, Stamped, auction, people, s3::S3, stamped, went_on};
 use object_store::ObjectStoreExt as _;
 use std::{path::Path, process::Command};
 
-/// `rushroom admin backup …`: exit code, and all that it said.
+/// Runs `rushroom admin backup`. Returns the exit code and the combined output.
 fn backup(s3: &S3, node: &str, args: &[&str]) -> (i32, String) {
     admin(s3, node, &[&["backup"], args].concat())
 }
 
-/// `rushroom admin …`: likewise.
+/// Runs `rushroom admin`. Returns the exit code and the combined output.
 fn admin(s3: &S3, node: &str, args: &[&str]) -> (i32, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_rushroom"))
         .args(["admin", "--node", node])
@@ -25,7 +25,7 @@ fn admin(s3: &S3, node: &str, args: &[&str]) -> (i32, String) {
     )
 }
 
-/// Puts other bytes where an object is, as somebody with the keys could.
+/// Modifies a stored object in place.
 async fn forge(s3: &S3, object: &str, change: impl FnOnce(&mut Vec<u8>)) {
     let (store, path) = (s3.store(), object_store::path::Path::from(object));
     let mut bytes = store.get(&path).await.unwrap().bytes().await.unwrap().to_vec();
@@ -33,7 +33,7 @@ async fn forge(s3: &S3, object: &str, change: impl FnOnce(&mut Vec<u8>)) {
     store.put(&path, bytes.into()).await.unwrap();
 }
 
-/// An auction with one bid, acknowledged; its shard, and the bid.
+/// Starts an auction and places one bid. Returns the shard and the bid.
 async fn one_bid(cluster: &Cluster) -> (u32, Stamped) {
     let api = cluster.api(0);
     let (seller, bidders) = people(&api, 1).await;
@@ -55,7 +55,7 @@ async fn a_living_cluster_is_kept_and_what_is_kept_is_proven() {
     let node = cluster.nodes[0].grpc.clone();
     let (code, said) = backup(&s3, &node, &["--to", &url, "--all"]);
     assert_eq!(code, 0, "{said}");
-    // What was taken holds maxima and reserves: that somebody did is in the audit, by each node once at most.
+    // Backups contain secret proxy bids and reserves, so they are audited, at most once per node.
     let audit = status(&s3, &node)["audit"].clone();
     let copies = audit
         .as_array()
@@ -63,7 +63,7 @@ async fn a_living_cluster_is_kept_and_what_is_kept_is_proven() {
         .iter()
         .filter(|said| said["what"] == "shards are copied into a backup");
     assert!((1..=3).contains(&copies.count()), "{audit}");
-    // Everything was acknowledged before the nodes went: it is in the backup.
+    // Listing and verifying need no running node.
     cluster.kill(&[0, 1, 2]);
     let (code, listed) = backup(&s3, &node, &["list", &url]);
     assert_eq!((code, listed.lines().count()), (0, SHARDS as usize + 2), "{listed}");
@@ -115,7 +115,7 @@ async fn a_living_cluster_is_kept_and_what_is_kept_is_proven() {
     cluster.assert_no_panic();
 }
 
-/// A bid of somebody who has never bid before.
+/// Places a bid as a new bidder.
 async fn bid(cluster: &Cluster, amount: u64, id: &str) -> Stamped {
     let api = cluster.api(0);
     let (_, bidders) = people(&api, 1).await;
@@ -128,7 +128,7 @@ fn status(s3: &S3, node: &str) -> serde_json::Value {
     serde_json::from_str(&said).unwrap()
 }
 
-/// Waits until the shard has all its replicas, and looks for the audit entry.
+/// Waits until the shard has three replicas again, and checks that the restore was audited.
 async fn three_again(s3: &S3, node: &str, shard: u32) {
     let until = std::time::Instant::now() + crate::common::PATIENCE;
     loop {
@@ -180,7 +180,7 @@ async fn what_was_lost_everywhere_is_restored_and_goes_on() {
     let (code, said) = backup(&s3, &node, &["--to", &url, "--all"]);
     assert_eq!(code, 0, "{said}");
     bid(&cluster, 1_100, "late").await;
-    // A restore of what is there takes a reason.
+    // Restoring over existing data requires `--force`.
     let restore = |shard: &str, more: &[&str]| {
         let words = ["restore", "--from", url.as_str(), "--shard", shard];
         admin(&s3, &node, &[&words, more].concat())
@@ -189,13 +189,13 @@ async fn what_was_lost_everywhere_is_restored_and_goes_on() {
     assert!(code == 1 && said.contains("[gives_up]"), "{said}");
     bid(&cluster, 1_200, "later").await;
 
-    // Every disk is gone; a new cluster stands where the old one was.
+    // Lose every disk, and bootstrap a new cluster at the same addresses.
     cluster.kill(&[0, 1, 2]);
     for node in &cluster.nodes {
         std::fs::remove_dir_all(node.home.join("data")).unwrap();
     }
     cluster.start_all().await;
-    // What was changed in the store is refused before anything is closed.
+    // A tampered backup is refused before the shard is fenced.
     let (other, meta) = ((shard % SHARDS + 1).to_string(), "0");
     let (_, listed) = backup(&s3, &node, &["list", &url]);
     let line = listed
@@ -223,7 +223,7 @@ async fn what_was_lost_everywhere_is_restored_and_goes_on() {
 
     let (code, said) = restore(&id, &[]);
     assert_eq!(code, 0, "{said}");
-    // It is as it was at the backup, and goes on: what came after is lost, and known to be.
+    // The auction continues from the backup. Later bids are lost, and the export records the gap.
     let api = cluster.api(0);
     let kept = api.auction("kept").await.unwrap();
     assert_eq!((kept.phase.as_str(), kept.price), ("live", 1_000), "{kept:?}");

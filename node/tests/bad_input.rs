@@ -1,12 +1,12 @@
-//! Rubbish, lies and bad luck against a real cluster, over HTTP and WebSocket: each gets its coded refusal, nothing else
+//! Malformed, unauthorized and late requests over HTTP and WebSocket. Each is refused with its error code, no state
 //! changes, and no node panics.
 //!
-//! Where each expected code comes from: what is no JSON, or a body that is no object, is malformed (`bad_request`); a
-//! field that is missing, of another type or out of its bounds is `invalid`, an amount above 10^15 `too_big` (docs/api/http.md);
-//! what a shard judges has the reason of `auction::Reason`. A zero is within the bounds of an amount, so it is `low`.
+//! The expected codes follow docs/api/http.md. A body that is not a JSON object is `bad_request`. A missing, mistyped
+//! or out-of-range field is `invalid`, and an amount above 10^15 is `too_big`. A shard's rejections use
+//! `auction::Reason`. Zero is a valid amount, so it is `low`.
 //!
-//! "Late" is hard to hit from outside: whether a bid comes before or after a deadline is the leader's clock to say. So
-//! bidders bid without pause until each is told `closed`, and every verdict is held against the stamp that it carries.
+//! Only the leader's clock decides whether a bid is late. So bidders keep bidding until they get `closed`, and each
+//! verdict is checked against its own timestamp.
 
 use crate::common::{Cluster, PATIENCE, auction, people};
 use client::Api;
@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use testkit::timing;
 use tokio_tungstenite::tungstenite::Message;
 
-/// A token as this secret signs it, living for `ttl_ms`.
+/// A token signed with `secret` that expires after `ttl_ms`.
 fn token(secret: &str, ttl_ms: u64) -> String {
     let options = Options {
         token_secret: Secret::of(secret.as_bytes()),
@@ -31,7 +31,7 @@ fn token(secret: &str, ttl_ms: u64) -> String {
     Tokens::new(&options).mint(&id, "Forged", rights).unwrap().0
 }
 
-/// Everyone and everything that the tables name.
+/// The cluster, auctions and users that the tables refer to.
 struct Scene {
     cluster: Cluster,
     api: Api,
@@ -53,7 +53,7 @@ async fn scene() -> Scene {
     }
     selling.start("live").await.unwrap();
     selling.start("over").await.unwrap();
-    // Kim leads the live one; the amount and id of that bid are used again below.
+    // Kim leads the live auction. The tables reuse this bid's amount and id.
     let verdict = api
         .with_token(&bidders[0].token)
         .bid("live", 5_000, "kim-1")
@@ -68,7 +68,7 @@ async fn scene() -> Scene {
     let (kim, lee) = (bidders[0].token.clone(), bidders[1].token.clone());
     Scene {
         cluster,
-        // Its seller sees the draft, too.
+        // Only the seller can read the draft.
         api: selling,
         seller: seller.token,
         kim,
@@ -91,7 +91,7 @@ impl Scene {
         }
     }
 
-    /// A bid over HTTP at a node: status, code, problem.
+    /// Posts a bid to one node. Returns the status, the error code and the problem body.
     async fn post(
         &self,
         http: &reqwest::Client,
@@ -121,7 +121,7 @@ impl Scene {
         )
     }
 
-    /// What must not change.
+    /// Captures the state that refused requests must not change.
     async fn state(&self) -> State {
         let mut state = State::default();
         for id in ["live", "draft", "over"] {
@@ -138,22 +138,22 @@ impl Scene {
         state
     }
 
-    /// Nothing changed since; no node panicked.
+    /// Asserts that the state still equals `before` and that no node panicked.
     async fn assert_unchanged_since(&self, before: &State) {
         let now = self.state().await;
         assert_eq!(now.auctions, before.auctions);
         for (now, before) in now.events.iter().zip(&before.events) {
             let (same, more) = now.split_at(before.len().min(now.len()));
             assert_eq!(same, before);
-            // A busy machine may make the clock hold meanwhile. That is declared to every live auction as an event of its
-            // own (G5), which is nobody's doing and moves neither price nor deadline: they are compared above.
+            // On a busy machine the clock may stall, which adds a `held` event to every live auction (guarantee G5). It
+            // changes neither price nor deadline, which are compared above.
             assert!(more.iter().all(|e| e.split(' ').nth(1) == Some("held")), "{more:?}");
         }
         self.cluster.assert_no_panic();
     }
 }
 
-/// What there is to see of the scene's auctions.
+/// The visible state and event history of the three auctions.
 #[derive(Default)]
 struct State {
     auctions: Vec<String>,
@@ -201,7 +201,7 @@ async fn over_http_each_gets_its_code_and_nothing_changes() {
     };
     let mut wrong = Vec::new();
     for (i, (who, auction, key, body, status, code)) in HTTP.iter().enumerate() {
-        // At every node in turn: two of three don't lead the shard.
+        // Rotate through the nodes, so that two thirds of the bids are forwarded to the leader.
         let (got, named, problem) = bid(who, auction, key, (*body).to_string(), i % 3).await;
         if (got, named.as_str()) != (*status, *code) {
             wrong.push(format!(
@@ -243,7 +243,7 @@ const BID: &str = "{\"t\":\"bid\",\"a\":\"live\",\"id\":\"w99\",\"amount\":9000}
 
 type Socket = tokio_tungstenite::WebSocketStream<tokio_tungstenite::MaybeTlsStream<tokio::net::TcpStream>>;
 
-/// A socket at a node, with hello said.
+/// Opens a WebSocket to a node, and sends `hello` if there is a token.
 async fn open(scene: &Scene, place: usize, token: Option<String>) -> Socket {
     let url = format!("{}/ws", scene.cluster.nodes[place].http.replace("http", "ws"));
     let (mut socket, _) = tokio_tungstenite::connect_async(url).await.unwrap();
@@ -254,16 +254,16 @@ async fn open(scene: &Scene, place: usize, token: Option<String>) -> Socket {
     socket
 }
 
-/// What a socket says next that is an answer.
+/// The server's response to a frame.
 #[derive(Debug, PartialEq)]
 enum Answer {
-    /// A code: of a problem, or of a verdict that refuses.
+    /// The code of a problem or of a rejected bid.
     Code(String),
     /// An accepted bid.
     Accepted,
-    /// The edge closed it, by this code.
+    /// The server closed the socket with this close code.
     Closed(u16),
-    /// It ended without a word.
+    /// The connection ended without a close frame.
     Ended,
 }
 
@@ -291,10 +291,10 @@ async fn next(socket: &mut Socket) -> (Answer, Value) {
     tokio::time::timeout(PATIENCE, waiting).await.expect("an answer")
 }
 
-/// Says hello as `who`, sends one frame, and gives `n` answers.
+/// Connects as `who`, sends one frame, and returns the next `n` responses.
 async fn answers(scene: &Scene, place: usize, who: &str, frame: Message, n: usize) -> Vec<Answer> {
     let mut socket = open(scene, place, scene.token(who)).await;
-    // A token that is refused closes the socket, maybe before the frame is out.
+    // A rejected token closes the socket, possibly before the frame is sent.
     let _ = socket.send(frame).await;
     let mut all = Vec::new();
     for _ in 0..n {
@@ -321,7 +321,7 @@ async fn over_websocket_each_gets_its_code_and_nothing_changes() {
         let got = answers(&scene, i % 3, who, Message::text(*frame), 1).await;
         check(&format!("{who} {frame}"), got, vec![code(expect)]);
     }
-    // Who can't be proven is told so and shut out; the bid behind the token is never looked at.
+    // An invalid token gets `auth` and a close frame. The bid that follows it is never processed.
     for (i, who) in ["expired", "foreign", "garbage", "none"].into_iter().enumerate() {
         let got = answers(&scene, i % 3, who, Message::text(BID), 2).await;
         check(who, got, vec![code("auth"), Answer::Closed(4401)]);
@@ -331,7 +331,7 @@ async fn over_websocket_each_gets_its_code_and_nothing_changes() {
     check("over 4 KiB", got, vec![code("too_large"), Answer::Closed(4400)]);
     let got = answers(&scene, 2, "lee", Message::binary(vec![0xff; 64]), 2).await;
     check("binary", got, vec![code("bad_request"), Answer::Closed(4400)]);
-    // Far beyond the bound the edge hangs up on what it hasn't read, which may overtake its own close frame.
+    // For a far larger frame the server closes with unread data, so the TCP reset may overtake the close frame.
     let got = answers(&scene, 1, "lee", Message::text(chat(64 * 1024)), 1).await;
     let hung_up = matches!(got[..], [Answer::Closed(4400) | Answer::Ended]);
     check("far over", if hung_up { vec![] } else { got }, vec![]);
@@ -383,7 +383,7 @@ fn wall_ms() -> u64 {
     now.unwrap().as_millis() as u64
 }
 
-/// A bidder's token that ends in a few seconds, and when (unix ms).
+/// A bidder's token that expires in a few seconds, and its expiry time in Unix ms.
 fn short_lived() -> (String, u64) {
     let options = Options {
         token_secret: Secret::of(crate::common::SECRET.as_bytes()),
@@ -397,7 +397,7 @@ fn short_lived() -> (String, u64) {
     (token, user.expires_at_ms)
 }
 
-/// A verdict as its bidder was told: accepted or the code, at what stamp, of which version.
+/// A verdict: the rejection code (`None` if accepted), the shard time and the auction's sequence number.
 #[derive(Debug)]
 struct Told {
     code: Option<String>,
@@ -417,19 +417,19 @@ impl Told {
     }
 }
 
-/// The next amount: always above every one before.
+/// The next amount, higher than all earlier ones.
 fn more(price: &AtomicU64) -> u64 {
     price.fetch_add(100, Ordering::Relaxed)
 }
 
-/// Below the pace at which a bidder is told to slow down (`rate`): such a refusal carries no stamp.
+/// Paces a bidder below the rate limit, because a `rate` refusal carries no timestamp.
 fn pace() -> tokio::time::Interval {
     let mut pace = tokio::time::interval(Duration::from_millis(timing::window_ms(20)));
     pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     pace
 }
 
-/// Bids over HTTP until told `closed`.
+/// Bids over HTTP until the verdict is `closed`.
 async fn until_closed_http(api: Api, name: &str, price: &AtomicU64) -> Vec<Told> {
     let (mut told, mut pace) = (Vec::new(), pace());
     while told.last().is_none_or(|t: &Told| t.code.as_deref() != Some("closed")) {
@@ -447,7 +447,7 @@ async fn until_closed_http(api: Api, name: &str, price: &AtomicU64) -> Vec<Told>
     told
 }
 
-/// The same over a WebSocket.
+/// Bids over a WebSocket until the verdict is `closed`.
 async fn until_closed_ws(mut socket: Socket, name: &str, price: &AtomicU64) -> Vec<Told> {
     let (mut told, mut pace) = (Vec::new(), pace());
     while told.last().is_none_or(|t: &Told| t.code.as_deref() != Some("closed")) {
@@ -517,7 +517,7 @@ async fn a_late_bid_is_refused_and_one_in_time_is_not() {
         }
     }
     assert!(newest > 0, "nobody bid in time: {all:?}");
-    // The last one in time won: nobody who came later did, and the close is what followed it (but for holds).
+    // The last accepted bid won, and only clock stalls may come between it and the close.
     let events = api.events("late", newest - 1, 500).await.unwrap().items;
     let after: Vec<&str> = events
         .iter()

@@ -1,4 +1,4 @@
-//! A cluster whose nodes share a Redis: what is said to one holds at the others; and what is left while Redis is gone.
+//! State shared through Redis (chat history, viewer counts, rate limits), and the fallbacks while Redis is down.
 
 use crate::common::{Cluster, PATIENCE, auction, misses, people, service::Service};
 use client::{Api, Notice, Notices, Session, Socket, SocketOptions};
@@ -17,7 +17,7 @@ async fn start(more: &str) -> (Cluster, tempfile::TempDir, Service) {
     (cluster, home, redis)
 }
 
-/// A socket in a room at one node.
+/// Opens a WebSocket to one node and joins `room`.
 async fn watch(cluster: &Cluster, place: usize, who: &Session, room: &str) -> (Socket, Notices) {
     let (socket, notices) = Socket::open(SocketOptions {
         nodes: vec![cluster.nodes[place].http.clone()],
@@ -28,7 +28,7 @@ async fn watch(cluster: &Cluster, place: usize, who: &Session, room: &str) -> (S
     (socket, notices)
 }
 
-/// The first notice that is as wanted.
+/// Waits for the first socket event for which `wanted` returns a value.
 async fn until<T>(notices: &mut Notices, wanted: impl Fn(Notice) -> Option<T>) -> T {
     let found = async {
         loop {
@@ -40,7 +40,7 @@ async fn until<T>(notices: &mut Notices, wanted: impl Fn(Notice) -> Option<T>) -
     tokio::time::timeout(PATIENCE, found).await.expect("it is told")
 }
 
-/// Which node leads an auction's shard.
+/// The index of the node that leads `shard`.
 async fn leader(api: &Api, shard: u32) -> usize {
     let until = Instant::now() + PATIENCE;
     loop {
@@ -56,10 +56,10 @@ async fn leader(api: &Api, shard: u32) -> usize {
     }
 }
 
-/// Where somebody comes from, as a load balancer says.
+/// The client address sent in `X-Forwarded-For`.
 const ADDRESS: &str = "192.0.2.7";
 
-/// Asks a node for one more of what is limited: a bid, or a token for a guest from `ADDRESS`. Whether it was given.
+/// Makes one rate-limited request: a bid, or a guest sign-in from `ADDRESS`. Returns false on a 429.
 async fn given(http: &reqwest::Client, node: &str, kind: &str, token: &str) -> bool {
     let request = match kind {
         "bid" => http
@@ -75,7 +75,8 @@ async fn given(http: &reqwest::Client, node: &str, kind: &str, token: &str) -> b
     request.send().await.unwrap().status().as_u16() != 429
 }
 
-/// Takes what is limited until told to wait, `at_once` as fast as one can and then one by one; how many were given.
+/// Calls `take` until it is rate limited and returns the number of successes. Calls after the first `at_once` are
+/// paced.
 async fn storm(at_once: usize, take: impl AsyncFn() -> bool) -> usize {
     for n in 0..1_000 {
         if !take().await {
@@ -88,7 +89,7 @@ async fn storm(at_once: usize, take: impl AsyncFn() -> bool) -> usize {
     panic!("nobody ever said stop");
 }
 
-/// Waits until Redis answers with a number of at least so much.
+/// Polls a Redis command until it returns at least `least`.
 async fn answers(redis: &Service, asked: [&str; 2], least: i64) {
     let until = Instant::now() + PATIENCE;
     loop {
@@ -134,7 +135,7 @@ async fn a_chat_goes_on_under_its_next_leader_and_viewers_are_counted_together()
         _ => None,
     })
     .await;
-    // It doesn't wait until they are kept: who dies at once takes the newest along.
+    // Messages reach Redis asynchronously, so killing the leader at once would lose the newest.
     answers(&redis, ["zcard", "rushroom:{tea}:lines"], 3).await;
     cluster.kill(&[led]);
     let before = ["line 1", "line 2", "line 3"];
@@ -150,7 +151,7 @@ async fn a_chat_goes_on_under_its_next_leader_and_viewers_are_counted_together()
     cluster.assert_no_panic();
 }
 
-/// Then the auction's leader adds them up, as where there is no Redis at all.
+/// Without Redis, the auction's leader sums the viewer counts.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn viewers_are_counted_together_while_redis_hangs() {
     let (cluster, _home, redis) = start("").await;
@@ -196,23 +197,23 @@ async fn who_went_too_fast_is_known_at_the_next_node_and_bids_go_on_without_redi
         misses(node, "redis", false).await;
     }
 
-    // Not those who lead the auction's shard: no bid waits for another leader.
+    // Use followers, so that killing one causes no election.
     let led = leader(&api, shard).await;
     let (first, next) = ((led + 1) % 3, (led + 2) % 3);
     let (http, ann) = (client::tls::http().build().unwrap(), &bidders[0]);
     let take = async |node: usize, kind: &str| given(&http, &api.nodes()[node], kind, &ann.token).await;
-    // what is limited | how many at once | whose limit it is | in how long they come back, ms
+    // limit | burst | rate limit key | refill time in ms
     let table = [("guest", 60, ADDRESS, 60_000), ("bid", 40, ann.user.id.as_str(), 4_000)];
     for (kind, burst, whose, fills_ms) in table {
         let got = storm(usize::MAX, async || take(first, kind).await).await;
         assert!(got >= burst, "{kind}: {got} at once");
-        // Who dies before it has said so takes it along.
+        // Wait until the usage is in Redis, or it is lost with the node.
         let owed = format!("rushroom:limit:{kind}:{whose}");
         answers(&redis, ["pttl", &owed], fills_ms / 2).await;
     }
     cluster.kill(&[first]);
     for (kind, burst, ..) in table.into_iter().rev() {
-        // Who takes more than a quarter is asked about.
+        // A node consults Redis only after a client has used a quarter of its burst.
         let got = storm(burst / 4, async || take(next, kind).await).await;
         // The bid bucket refills in 4 s, so a slow run may find it full again. The guest bucket takes a minute.
         if kind == "guest" || timing::enforced() {
@@ -243,7 +244,7 @@ async fn a_redis_that_speaks_tls_is_believed_by_its_certificate_only() {
     let wary = Cluster::start(&settings).await;
     misses(&wary.nodes[0], "redis", true).await;
     drop(wary);
-    // Named among those that the machine believes, it is used.
+    // With the certificate in the trust store, the nodes connect.
     let cluster = Cluster::start_with(&settings, &[("SSL_CERT_FILE", cert)]).await;
     let until = Instant::now() + PATIENCE;
     loop {
@@ -251,7 +252,7 @@ async fn a_redis_that_speaks_tls_is_believed_by_its_certificate_only() {
             .args(["-u", redis.says("REDIS"), "client", "list"])
             .output()
             .unwrap();
-        // One of them is the one who asks.
+        // `redis-cli` itself is one of the clients.
         if String::from_utf8(told.stdout).unwrap().trim().lines().count() > 1 {
             break;
         }

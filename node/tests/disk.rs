@@ -1,12 +1,12 @@
-//! Real nodes on disks that fail, hang and fill up: a library between them and the kernel does as a file in the node's
-//! folder says.
+//! Disk fault injection on real nodes: fsync errors, hangs and a full disk. An `LD_PRELOAD` shim injects each fault
+//! while its marker file exists in the node's directory.
 //!
 //! ```text
 //!   rushroom --fdatasync, pwrite--> shim.c (LD_PRELOAD) --> kernel
 //!                                      '-- SHIM_DIR/{fails,hangs,full} exists?
 //! ```
 //!
-//! The binary is the one that is shipped: no fail point is in it. The shim is built by `cc`, which linking Rust needs too.
+//! The production binary has no fail points. The shim is built with `cc`, which linking Rust requires anyway.
 
 #![cfg(target_os = "linux")]
 
@@ -18,7 +18,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Opens the cluster page, which tells who leads.
+/// Demo mode makes `/api/v1/cluster`, which reports the leaders, public.
 const DEMO: &str = "[demo]\nenabled = true";
 
 const SHIM: &str = r#"
@@ -83,14 +83,14 @@ async fn say(http: &str, what: &str) -> (u16, Option<String>, Value) {
     (answer.status().as_u16(), retry, answer.json().await.unwrap_or_default())
 }
 
-/// Who leads a shard, by the word of the node at `place`.
+/// The shard's leader according to the node at index `place`.
 async fn leader(cluster: &Cluster, place: usize, shard: u32) -> Option<u64> {
     let (_, _, map) = say(&cluster.nodes[place].http, "/api/v1/cluster").await;
     let shards = map["shards"].as_array()?;
     shards.iter().find(|line| line["id"] == shard)?["leader"].as_u64()
 }
 
-/// Asks again until it is so.
+/// Polls until the condition holds.
 async fn until<F: Future<Output = bool>>(what: &str, mut so: impl FnMut() -> F) {
     let deadline = Instant::now() + PATIENCE;
     while !so().await {
@@ -99,7 +99,7 @@ async fn until<F: Future<Output = bool>>(what: &str, mut so: impl FnMut() -> F) 
     }
 }
 
-/// A live auction, and the place of the node that leads it.
+/// Starts an auction. Returns its shard and the index of the shard's leader.
 async fn live(cluster: &Cluster, seller: &Api) -> (u32, usize) {
     seller.create(&auction("lot", 3_600_000)).await.unwrap();
     let shard = seller.start("lot").await.unwrap().shard;
@@ -136,7 +136,7 @@ async fn a_failed_fsync_stops_the_node_and_loses_nothing() {
     }
     let fails = cluster.nodes[place].home.join("fails");
     std::fs::write(&fails, "").unwrap();
-    // The others take over, under bids; none is lost.
+    // Another node takes over while bids continue, and no bid is lost.
     for n in 5..10 {
         assert!(bid(n).await.ok, "bid {n}");
     }
@@ -190,7 +190,7 @@ async fn a_disk_that_hangs_loses_its_leaderships_and_says_so() {
     cluster.assert_no_panic();
 }
 
-/// Drafts that fill the log: a description is kept.
+/// Fills the WAL by creating drafts with long descriptions.
 async fn fill(seller: &Api, from: usize, n: usize) {
     let text = "x".repeat(3_000);
     for draft in from..from + n {
@@ -198,19 +198,19 @@ async fn fill(seller: &Api, from: usize, n: usize) {
             description: Some(text.clone()),
             ..auction(&format!("draft-{draft}"), 60_000)
         };
-        // Once the disk is full it is refused: that is what is waited for.
+        // Errors are expected once the disk is full.
         let _ = seller.create(&draft).await;
     }
 }
 
-/// A bid that the disk has no room for: by a code, and with a word on when to come back.
+/// Asserts that a bid is refused with `disk_full` and a `Retry-After` header.
 async fn refused_as_full(cluster: &Cluster, token: &str) {
     let until = Instant::now() + PATIENCE;
     let refused = loop {
         let asked = reqwest::Client::new().post(format!("{}/api/v1/auctions/lot/bids", cluster.nodes[0].http));
         let asked = asked.bearer_auth(token).header("Idempotency-Key", "while-full");
         let answer = asked.json(&serde_json::json!({"amount": 1_100})).send().await.unwrap();
-        // All nodes have just given their leaderships away: of a bid that was with a leader then nobody says that it wasn't judged.
+        // Leaderships are moving. A bid in flight during a transfer has an unknown outcome (504), so retry it.
         if answer.status().as_u16() != 504 {
             break answer;
         }
@@ -222,7 +222,7 @@ async fn refused_as_full(cluster: &Cluster, token: &str) {
     assert_eq!(problem["code"], "disk_full", "{problem}");
 }
 
-/// What looks back goes on, too: each node's archive has had a write that failed.
+/// Asserts that every node's archive recovers from its failed writes.
 async fn archived(cluster: &Cluster, seller: &Api) {
     seller.create(&auction("later", 3_600_000)).await.unwrap();
     seller.start("later").await.unwrap();
@@ -240,7 +240,7 @@ async fn archived(cluster: &Cluster, seller: &Api) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_disk_refuses_bids_by_a_code_and_takes_them_again() {
     let dir = tempfile::tempdir().unwrap();
-    // Small segments, so that a few drafts reach the reserve.
+    // Small segments, so that a few drafts reach the reserved space.
     let cluster = Cluster::start_on(DEMO, 524_288, Some(shim(dir.path()))).await;
     let (seller, bidders) = people(&cluster.api(0), 2).await;
     let seller = signed(&cluster, 0, &seller);
@@ -276,7 +276,7 @@ async fn a_full_disk_refuses_bids_by_a_code_and_takes_them_again() {
     })
     .await;
     refused_as_full(&cluster, &bidders[1].token).await;
-    // What was judged keeps its verdict; what calms an auction goes on.
+    // A retried bid still gets its original verdict, and pausing an auction is still allowed.
     let again = who.bid("lot", 1_000, "before").await.unwrap();
     assert!(again.ok && again.dup);
     seller.pause("lot", None).await.unwrap();
@@ -314,7 +314,7 @@ async fn a_disk_that_is_nearly_full_takes_no_new_auctions() {
     assert_eq!(refused.status().as_u16(), 503);
     let problem: Value = refused.json().await.unwrap();
     assert_eq!(problem["code"], "disk_full", "{problem}");
-    // Nobody else is fitter: they lead on, and serve.
+    // No node is healthier than another, so all keep their leaderships and stay ready.
     let (status, _, state) = say(&cluster.nodes[0].http, "/readyz").await;
     assert_eq!(status, 200, "{state}");
     assert!(state["warnings"].to_string().contains("nearly full"), "{state}");

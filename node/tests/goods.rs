@@ -1,5 +1,5 @@
-//! Pictures and films of items, sent to a real cluster: broken off and gone on with at another node, finished by another node when
-//! theirs is killed, and put into a bucket by the client itself.
+//! Item media on a real cluster: resumable (tus) uploads across nodes, transcoding failover, direct uploads to S3,
+//! deletion and signed URLs.
 
 use crate::common::{Cluster, PATIENCE, auction, misses, people, s3::S3};
 use client::Session;
@@ -20,7 +20,7 @@ impl Seller<'_> {
         format!("{}{path}", self.cluster.nodes[place].http)
     }
 
-    /// Begins an upload for `lot`: its path.
+    /// Creates an upload for the auction "lot" and returns its path.
     async fn begin(&self, place: usize, bytes: usize) -> String {
         let asked = Client::new().post(self.url(place, "/api/v1/auctions/lot/goods"));
         let asked = asked.header("tus-resumable", "1.0.0").header("upload-length", bytes);
@@ -28,7 +28,7 @@ impl Seller<'_> {
         let answer = asked.bearer_auth(&self.who.token).send().await.unwrap();
         assert_eq!(answer.status().as_u16(), 201, "{:?}", answer.text().await);
         let at = answer.headers()["location"].to_str().unwrap();
-        // Where each node has a store of its own, it goes on at this one.
+        // With a per-node store the URL is absolute, because the upload must continue on this node.
         let at = at.trim_start_matches(&self.cluster.nodes[place].http);
         assert!(at.starts_with("/api/v1/uploads/"), "{at}");
         at.to_owned()
@@ -42,7 +42,7 @@ impl Seller<'_> {
         asked.bearer_auth(&self.who.token).send().await.unwrap()
     }
 
-    /// Where a browser puts the first piece by itself.
+    /// A presigned URL for uploading the first chunk directly to the bucket.
     async fn door(&self, at: &str) -> String {
         let asked = Client::new().post(self.url(0, &format!("{at}/door")));
         let asked = asked.json(&json!({"offset": 0})).bearer_auth(&self.who.token);
@@ -60,7 +60,7 @@ impl Seller<'_> {
         answer.headers()["upload-offset"].to_str().unwrap().parse().unwrap()
     }
 
-    /// The gallery, once it is as wanted.
+    /// Polls the auction's media list until it satisfies `wanted`.
     async fn gallery(&self, place: usize, wanted: impl Fn(&[Value]) -> bool) -> Vec<Value> {
         let until = Instant::now() + 2 * PATIENCE;
         loop {
@@ -80,7 +80,7 @@ impl Seller<'_> {
     }
 }
 
-/// As ffmpeg makes it of what is described.
+/// Generates a test image or video with ffmpeg from a `lavfi` source.
 fn made(dir: &std::path::Path, name: &str, args: &[&str]) -> Vec<u8> {
     let (path, common) = (dir.join(name), ["-v", "error", "-y", "-f", "lavfi", "-i"]);
     let made = Command::new("ffmpeg")
@@ -108,10 +108,10 @@ fn work(items: &[Value], place: usize) -> Option<&str> {
     items.get(place)?["work"].as_str()
 }
 
-/// What stands before the nodes, and fetches from them what it hasn't.
+/// The configured CDN origin. It only appears in URLs and is never contacted.
 const CDN: &str = "https://cdn.example";
 
-/// A film's files come in parts, at every node, and may be kept for ever.
+/// Asserts that other nodes serve the HLS files, with range requests, `ETag` validation and immutable caching.
 async fn is_served(seller: &Seller<'_>, at: &str) {
     for (place, path) in [(1, "index.m3u8"), (2, "0.m3u8"), (1, "0_0004.ts")] {
         let url = seller.url(place, &format!("{}/{path}", at));
@@ -135,7 +135,7 @@ async fn is_served(seller: &Seller<'_>, at: &str) {
     }
 }
 
-/// Shown in another order, and then one less: which one went.
+/// Moves the video to the front, deletes it, and returns its id.
 async fn is_arranged(seller: &Seller<'_>, gallery: &[Value]) -> String {
     let (photo, film) = (gallery[0]["id"].clone(), gallery[1]["id"].as_str().unwrap());
     let list = seller.url(1, "/api/v1/auctions/lot/goods");
@@ -190,7 +190,7 @@ async fn a_photo_goes_on_at_another_node_and_a_film_outlives_its_node() {
             (&json!("tea jar.jpg"), &json!(1_920))
         );
 
-        // A stranger neither sees nor touches what isn't ready.
+        // Another user can neither see nor write to an unfinished upload.
         let (_, others) = people(&cluster.api(0), 1).await;
         let at = seller.begin(0, film.len()).await;
         let stranger = Seller {
@@ -207,7 +207,7 @@ async fn a_photo_goes_on_at_another_node_and_a_film_outlives_its_node() {
         (seller.who.clone(), seller.gallery(1, at_work).await, at)
     };
     assert!(at.ends_with(gallery[1]["id"].as_str().unwrap()));
-    // The node that makes it dies in the middle.
+    // Kill the node in the middle of transcoding.
     cluster.kill(&[0]);
     let seller = Seller { cluster: &cluster, who };
     let gallery = seller.gallery(1, |items| work(items, 1) == Some("ready")).await;
@@ -219,7 +219,7 @@ async fn a_photo_goes_on_at_another_node_and_a_film_outlives_its_node() {
     cluster.assert_no_panic();
 }
 
-/// Of auctions that are over a shard may forget what there is to see: then it is what was written down beside the files.
+/// A shard may drop the media list of a finished auction. The list is then read from the copy in the media store.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_shard_has_forgotten_is_shown_and_can_be_taken_away() {
     let home = tempfile::tempdir().unwrap();
@@ -246,7 +246,7 @@ async fn what_a_shard_has_forgotten_is_shown_and_can_be_taken_away() {
         assert_eq!(told.status().as_u16(), status, "{good}");
     }
     seller.gallery(1, |items| names(items) == ["b"]).await;
-    // And it takes no more.
+    // A finished auction accepts no uploads.
     let begun = Client::new().post(seller.url(0, "/api/v1/auctions/lot/goods"));
     let begun = begun.header("tus-resumable", "1.0.0").header("upload-length", 9);
     let told = begun.bearer_auth(&seller.who.token).send().await.unwrap();
@@ -254,8 +254,8 @@ async fn what_a_shard_has_forgotten_is_shown_and_can_be_taken_away() {
     cluster.assert_no_panic();
 }
 
-/// Where each node has a store of its own, only one has a picture's files; it deletes them, whoever was asked to take it away.
-/// A photo that the node at `taker` took in is shown, and taken away through another one: alone, or with the draft that it belongs to.
+/// Uploads a photo to the node at index `taker` and deletes it through another node: by itself if `alone`, otherwise
+/// with its draft. With per-node stores only `taker` has the files, so it must remove them.
 async fn is_gone(seller: &Seller<'_>, taker: usize, photo: &[u8], alone: bool) {
     let at = seller.begin(taker, photo.len()).await;
     assert_eq!(seller.send(taker, &at, 0, photo).await.status().as_u16(), 204);
@@ -297,7 +297,7 @@ async fn what_was_taken_away_is_gone_at_the_node_that_had_it() {
     let home = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::start("").await;
     cluster.admit(4, "d").await;
-    // The fourth has no shards: what it takes in is spoken of elsewhere.
+    // Node 4 holds no replicas, so its uploads are recorded by shards on other nodes.
     let admin = ["admin", "--node", &cluster.nodes[0].grpc, "--who", "olga"];
     let weight = ["node", "weight", "4", "0", "--wait", "--force", "only for pictures"];
     let mut command = Command::new(env!("CARGO_BIN_EXE_rushroom"));
@@ -323,10 +323,10 @@ async fn a_browser_may_put_a_piece_into_the_bucket_itself() {
     let door = seller.door(&at).await;
     let put = Client::new().put(&door).body(photo.clone()).send().await.unwrap();
     assert_eq!(put.status().as_u16(), 200, "{:?}", put.text().await);
-    // Asked how far it is, a node finds it whole.
+    // The offset query makes the node discover that the upload is complete.
     assert_eq!(seller.offset(1, &at).await, photo.len());
     let gallery = seller.gallery(2, |items| work(items, 0) == Some("ready")).await;
-    // A draft's picture isn't everybody's.
+    // A draft's cover image is not public.
     let cover = Client::new().get(seller.url(2, "/goods/lot/cover")).send().await;
     assert_eq!(cover.unwrap().status().as_u16(), 409);
     let selling = cluster.api(1).with_token(&seller.who.token);
@@ -341,7 +341,7 @@ async fn a_browser_may_put_a_piece_into_the_bucket_itself() {
         (200, &"image/webp".parse().unwrap())
     );
     assert_eq!(gallery[0]["shown"]["sizes"], json!([320, 700]));
-    // More than was announced isn't taken, and is forgotten.
+    // An object larger than the declared length is rejected and its upload discarded.
     let at = seller.begin(0, photo.len() - 1).await;
     let door = seller.door(&at).await;
     let put = Client::new().put(&door).body(photo.clone()).send().await.unwrap();
@@ -350,7 +350,7 @@ async fn a_browser_may_put_a_piece_into_the_bucket_itself() {
         let asked = Client::new().head(seller.url(1, &at)).bearer_auth(&seller.who.token);
         assert_eq!(asked.send().await.unwrap().status().as_u16(), told);
     }
-    // Without the bucket nobody waits for ever, and bids don't notice.
+    // While S3 hangs, media requests time out and auction commands are unaffected.
     s3.signal("STOP");
     misses(&cluster.nodes[0], "item media store", true).await;
     let asked = Client::new()
@@ -376,7 +376,7 @@ async fn addresses_of_pictures_end_where_that_is_wanted() {
     let (plain, seal) = at.split_once("/until/").unwrap();
     let (end, sign) = seal.split_once('.').unwrap();
     let later = format!("{:x}", u64::from_str_radix(end, 16).unwrap() + 1);
-    // address | status
+    // URL | status
     for (at, status) in [
         (at.to_owned(), 200),
         (plain.to_owned(), 403),

@@ -1,6 +1,8 @@
-//! The binary `rushroom` from outside, mostly as three real processes (`common`); `tidy` has the rules of the house.
+//! Black-box tests of the `rushroom` binary, mostly on a three-process cluster (`common`). `tidy` holds the
+//! repository's structural checks.
 //!
-//! One program for all files here, so that what they share is compiled and linked once. `cargo test -p node NAME::` runs one file.
+//! All files form one test binary, so shared code is compiled and linked once. `cargo test -p node NAME::` runs one
+//! file.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 

@@ -1,11 +1,11 @@
-//! The alert rules and the dashboard (`docs/ops`) against what nodes really say, and against the runbooks.
+//! Checks the alert rules and dashboard in `docs/ops` against the exported metrics and the runbooks.
 //!
 //! ```text
 //!   docs/ops/alerts.yml, dashboard.json --names of metrics--> declared in some metrics.rs?  on a real node's /metrics?
 //!                      '--names of alerts--> a runbook in docs/operations/runbooks.md?  a unit test?  fired for real by `chaos alerts`?
 //! ```
 //!
-//! Whether the rules are rules, and what they say over made-up data, is `promtool`'s business (`.ci/stages lint`).
+//! `promtool` checks the rules' syntax and runs their unit tests (`.ci/stages lint`).
 
 use crate::common::{Cluster, PATIENCE, auction, people};
 use std::collections::BTreeSet;
@@ -20,13 +20,13 @@ fn read(path: &str) -> String {
     std::fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// What stands behind `key` in each line of a text.
+/// The rest of each line that starts with `key`.
 fn after(text: &str, key: &str) -> Vec<String> {
     let lines = text.lines().filter_map(|line| line.trim().strip_prefix(key));
     lines.map(|rest| rest.trim().to_owned()).collect()
 }
 
-/// Every expression of the rules (comments apart) and the dashboard.
+/// The alert rules without comments, followed by the dashboard's queries.
 fn expressions() -> String {
     let rules = read("docs/ops/alerts.yml");
     let mut all: String = rules
@@ -44,7 +44,7 @@ fn expressions() -> String {
     all
 }
 
-/// Names of our metrics in a text: words that begin with `rushroom_`.
+/// The metric names in a text: words that start with `rushroom_`.
 fn names(text: &str) -> BTreeSet<String> {
     let word = |c: char| c.is_ascii_alphanumeric() || c == '_';
     let words = text.split(|c| !word(c));
@@ -54,7 +54,7 @@ fn names(text: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// The names that are declared, in whatever crate.
+/// The metric names declared in the crates' `metrics.rs` files.
 fn declared() -> BTreeSet<String> {
     let files = ["node", "raft-store", "router", "sfu"].map(|c| read(&format!("{c}/src/metrics.rs")));
     let consts = files
@@ -63,7 +63,7 @@ fn declared() -> BTreeSet<String> {
     consts.flat_map(names).collect()
 }
 
-/// A metric by the name under which it was declared: a histogram is shown in parts.
+/// Strips the suffix of a histogram series, giving the declared name.
 fn base(name: &str) -> &str {
     ["_bucket", "_sum", "_count"]
         .iter()
@@ -123,10 +123,10 @@ fn every_alert_has_a_runbook_a_unit_test_and_a_link() {
     );
 }
 
-/// Shown by nodes that speak TLS only.
+/// Metrics that are exported only when TLS is enabled.
 const WITH_TLS: &[&str] = &["rushroom_node_tls_left_days", "rushroom_node_tls_failed_total"];
 
-/// Bids, a close and a leader's work make every metric that is watched appear: else an alert could be silent for good.
+/// After one bid and one close, every monitored metric must be exported. An alert on a missing metric would never fire.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_watched_is_on_a_real_page() {
     let cluster = Cluster::start("").await;
@@ -161,7 +161,7 @@ async fn what_is_watched_is_on_a_real_page() {
             break;
         }
         assert!(Instant::now() < until, "watched, and on no node's page: {missing:?}");
-        // The close is on its way.
+        // The auction has not closed yet.
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;
     }
     cluster.assert_no_panic();

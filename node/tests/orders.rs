@@ -1,11 +1,12 @@
-//! After the hammer at a real cluster: the winner pays, or the item goes to the next bidder; and it holds when a node dies.
+//! The order flow on a real cluster: a declined payment, a second-chance offer, and payment and settlement after a node
+//! crash.
 
 use crate::common::{Cluster, PATIENCE, auction, json_until, people};
 use reqwest::Client;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-/// (status, order or problem)
+/// Posts an order action, or reads the order if `step` is null. Returns the status and body.
 async fn take(node: &str, token: &str, step: Value) -> (u16, Value) {
     let url = format!("{node}/api/v1/auctions/lot/order");
     let client = Client::new();
@@ -43,7 +44,7 @@ async fn who_does_not_pay_makes_room_for_the_next_bidder() {
     }
     json_until(&cluster, 0, "lot", |lot| lot["outcome"] == "sold").await;
 
-    // The winner's bank says no, and then they don't want it any more.
+    // The winner's payment is declined, and then the winner declines the order.
     let order = check(1, tokens[2], Value::Null, 200, "open").await;
     assert_eq!((&order["amount"], &order["next"]), (&json!(5_000), &Value::Null));
     check(1, tokens[1], Value::Null, 404, "not_sold").await;
@@ -62,17 +63,17 @@ async fn who_does_not_pay_makes_room_for_the_next_bidder() {
     check(2, tokens[2], json!({"step": "decline"}), 200, "free").await;
     check(1, &seller.token, json!({"step": "end"}), 200, "free").await;
 
-    // The next one is offered it for what they bid. All of this outlives the node that heard it.
+    // The runner-up is offered the item at their own bid. The offer survives the node that accepted it.
     let order = check(0, &seller.token, json!({"step": "offer"}), 200, "open").await;
     assert_eq!((&order["amount"], &order["next"]), (&json!(2_000), &json!(1)));
     cluster.kill(&[0]);
     check(1, tokens[2], json!({"step": "pay"}), 404, "not_sold").await;
-    // Tapped twice, and once more later: paid once.
+    // Concurrent and repeated payment requests charge once.
     let pay = || check(1, tokens[1], json!({"step": "pay"}), 200, "held");
     tokio::join!(pay(), pay());
     check(2, tokens[1], json!({"step": "pay"}), 200, "held").await;
     check(2, tokens[1], json!({"step": "settle"}), 403, "auth").await;
-    // Asked again, because the money may not have moved, it is the same.
+    // Settling is idempotent, so that a failed payout can be retried.
     for node in [2, 1] {
         check(node, &seller.token, json!({"step": "settle"}), 200, "settled").await;
     }
@@ -81,7 +82,7 @@ async fn who_does_not_pay_makes_room_for_the_next_bidder() {
     is_archived(&nodes[2], &seller.token, tokens[1], tokens[2]).await;
 }
 
-/// The archive has the order, for whom it concerns now.
+/// Asserts that the archive lists the order for the seller and the final buyer only.
 async fn is_archived(node: &str, seller: &str, buyer: &str, who_declined: &str) {
     let sold = async |token: &str, query: &str| {
         let asked = Client::new().get(format!("{}/api/v1/orders{query}", node));
@@ -97,7 +98,7 @@ async fn is_archived(node: &str, seller: &str, buyer: &str, who_declined: &str) 
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let (_, bought) = sold(buyer, "").await;
-    // Each node has an archive of its own, and there was one sale.
+    // Each node has its own archive, but the sale must be listed once.
     assert_eq!(bought.as_array().map(Vec::len), Some(1), "{bought:#}");
     assert_eq!(
         (&bought[0]["amount"], &bought[0]["title"]),

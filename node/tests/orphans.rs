@@ -1,10 +1,10 @@
-//! A stream that dies with its node: the auction hears of it all the same, from the others or from the node that is back, and its
-//! clock stands as its terms say, until its seller is on the air again.
+//! When a publisher's node crashes, its stream is reported as ended, by the other nodes or by the restarted node. An
+//! auction with `pause_without_stream` then pauses until the seller publishes again.
 
 use crate::common::{Cluster, auction, json_until, people, publish};
 use serde_json::Value;
 
-/// The node dies, and `is_back` or not.
+/// Kills the publisher's node, and restarts it if `is_back`.
 async fn check(is_back: bool) {
     let mut cluster = Cluster::start("").await;
     let (seller, _) = people(&cluster.api(1), 0).await;

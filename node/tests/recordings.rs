@@ -1,5 +1,5 @@
-//! What sellers send is recorded by the node that takes it in: any node shows it again, with the receipt of the sale; and what
-//! a crash cut short is there up to its last piece, and says so.
+//! Stream recordings. Any node can play one back, and a sale's receipt links its clip. After a crash, a recording is
+//! playable up to its last segment and is marked `broken_off`.
 
 use crate::common::{Cluster, auction, json_until, people, publish, s3::S3};
 use futures_util::TryStreamExt as _;
@@ -30,7 +30,7 @@ async fn a_sale_can_be_watched_again_at_any_node() {
     watched_again(&cluster).await;
 }
 
-/// The same where recordings lie in a bucket of a real S3 server.
+/// Playback with the recordings stored in a real S3 server.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sale_in_a_bucket_can_be_watched_again_at_any_node() {
     let home = tempfile::tempdir().unwrap();
@@ -67,7 +67,7 @@ async fn watched_again(cluster: &Cluster) {
         (5_000..ms("duration_ms")).contains(&ms("moment_ms")),
         "the close is in it: {clip:#}"
     );
-    // One file: what the tracks are, then the pieces.
+    // A single fragmented MP4 file: the init segment, then the media segments.
     let parts = clip["parts"].as_array().unwrap().iter();
     let pieces: u64 = parts.map(|part| part["bytes"].as_u64().unwrap()).sum();
     let file = bytes(cluster, 1, &clip["file"]).await;

@@ -1,12 +1,12 @@
-//! A majority is lost for good: two of three nodes with their disks. The third brings the map and the shard back, bids go on,
-//! and new nodes take the lost ones' places.
+//! Unsafe recovery after two of three nodes are lost with their disks. The survivor recovers the meta shard and the
+//! auction shards, bidding continues, and new nodes replace the lost ones.
 
 use crate::common::{Cluster, PATIENCE, SHARDS, auction, people, stamped, went_on};
 use serde_json::Value;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// `rushroom admin …`: exit code, and all that it said.
+/// Runs `rushroom admin`. Returns the exit code and the combined output.
 fn admin(node: &str, words: &[&str]) -> (i32, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_rushroom"))
         .args(["admin", "--node", node, "--who", "tester"])
@@ -20,7 +20,7 @@ fn admin(node: &str, words: &[&str]) -> (i32, String) {
     )
 }
 
-/// `rushroom admin --json …`: what a program reads.
+/// Runs `rushroom admin --json` and parses its output.
 fn json(node: &str, words: &[&str]) -> Value {
     let output = Command::new(env!("CARGO_BIN_EXE_rushroom"))
         .args(["admin", "--node", node, "--json"])
@@ -42,7 +42,7 @@ async fn until(what: &str, mut is: impl FnMut() -> bool) {
     }
 }
 
-/// No reason is good enough.
+/// While the shard has a quorum, unsafe recovery is refused even with `--force`.
 fn nothing_is_lost_yet(node: &str, shard: &str) {
     let (code, said) = admin(node, &["unsafe-recover", "--shard", shard, "--force", "a drill"]);
     assert_eq!(code, 1, "{said}");
@@ -59,7 +59,7 @@ fn nothing_is_lost_yet(node: &str, shard: &str) {
     assert_eq!(told["refused"]["code"], "unknown_shard", "{told}");
 }
 
-/// Two new nodes take the places of two that won't come back.
+/// Adds two nodes, decommissions the two lost ones, and waits for three replicas.
 async fn replace_the_lost(cluster: &mut Cluster, node: &str, shard: &str) {
     cluster.admit(4, "d").await;
     cluster.admit(5, "e").await;
@@ -95,9 +95,9 @@ async fn one_of_three_brings_a_shard_back() {
     let (code, said) = admin(&node, &["unsafe-recover", "--shard", &shard, "--dry-run"]);
     assert_eq!(code, 0, "{said}");
     assert!(said.contains("it would be refused [quorum_there]"), "{said}");
-    // It goes on as if nothing had been asked.
+    // The refused attempts did not affect the shard.
     before.push(stamped(&bob, "kept", 1_100, "b2").await);
-    // Acknowledged by a majority; the third node has it a moment later at most.
+    // A quorum has the bid, but the future survivor may still lag.
     let late = Instant::now() + PATIENCE;
     while !api.pinned(2).export("kept", true).await.unwrap().contains("\"b2\"") {
         assert!(Instant::now() < late, "node 3 never hears of the last bid");
@@ -114,7 +114,7 @@ async fn one_of_three_brings_a_shard_back() {
         said.contains("1 of 3 replicas are left") && said.contains("nothing was done"),
         "{said}"
     );
-    // The map can't be changed either: it comes first.
+    // The meta shard has lost its quorum too, and must be recovered first.
     for lost in 0..=SHARDS {
         let lost = lost.to_string();
         let (code, said) = admin(

@@ -1,10 +1,10 @@
-//! Who mustn't get in doesn't: the ways around a sign-in, tried at a real node with a real identity provider.
+//! Invalid sign-ins and tokens are refused. The tests run a real node with a real OpenID Connect provider.
 //!
-//! The provider is honest, and never says most of what has to be refused. Then somebody stands between the two and changes one thing
-//! (`common::liar`). Each group begins with whoever may: so those after them are refused for what they changed, and for nothing else.
+//! A correct provider never sends most of the invalid responses, so a proxy (`common::liar`) changes one thing at a
+//! time. Each group of rows starts with a control case that succeeds, which shows that the change causes the refusal.
 //!
-//! Deliberately absent: lies in an issuer's documents, which a node reads once an hour (`router::auth::login::tests`), and links with somebody
-//! else's key in them, which pages refuse (`router/web/tests/signin.test.mjs`).
+//! Tested elsewhere: invalid discovery documents, which a node fetches once an hour (`router::auth::login::tests`), and
+//! links that carry another user's refresh token, which the web app refuses (`router/web/tests/signin.test.mjs`).
 
 use crate::common::{
     Cluster, SECRET, auction,
@@ -26,45 +26,45 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-/// What somebody does to get in. Changes of an address: `name=value`, or `name` alone, which is left out then.
+/// One sign-in scenario. In query changes, `name=value` sets a parameter and a bare `name` removes it.
 #[derive(Debug)]
 enum Try {
-    /// Asks the provider something else than the node wanted to.
+    /// Changes the query of the authorization request.
     Asks(&'static str),
-    /// Asks another issuer.
+    /// Sends the authorization request to another issuer (mix-up).
     Mixes,
-    /// Comes back from the provider with another answer.
+    /// Changes the query of the callback.
     Returns(&'static str),
-    /// Comes back with these parts of another browser's answer.
+    /// Takes these callback parameters from another browser's sign-in.
     Borrows(&'static [&'static str]),
-    /// Has another browser open the answer, which has begun a sign-in of its own, or hasn't.
+    /// Opens the callback in another browser (login CSRF), which may have `begun` its own sign-in.
     Lures { begun: bool },
-    /// Opens the answer twice, with the cookie of before, or without.
+    /// Replays the callback, with the original cookie if `kept`.
     Repeats { kept: bool },
-    /// Has begun so many minutes ago.
+    /// Completes a sign-in that began this many minutes ago.
     Waits(u64),
-    /// Takes the code to the provider, with the node's own name and password, and this for a verifier.
+    /// Redeems the code directly at the provider, with the node's client credentials and this kind of PKCE verifier.
     Steals(&'static str),
-    /// Has the provider's word on them changed.
+    /// Has the proxy alter the provider's token response.
     Lies(Lie),
-    /// Is somebody at another issuer.
+    /// Signs in under this name at another issuer.
     Elsewhere(&'static str),
-    /// Wants to be sent there afterwards.
+    /// Requests this redirect target for after the sign-in.
     Back(&'static str),
-    /// Calls with a token that isn't as the node gave it.
+    /// Calls the API with a forged access token.
     Calls(Forged),
-    /// Hands in one thing in place of another.
+    /// Presents one kind of credential (first) where another kind (second) is expected.
     Hands(&'static str, &'static str),
-    /// Uses a session's keys in this order: what the last one opens.
+    /// Uses a session's refresh tokens in this order. The outcome is that of the last one.
     Turns(&'static [usize]),
-    /// With whose ticket | who is proven | who wants them added to their account.
+    /// Links an identity: the ticket's owner, the identity that signs in, and the user who submits the proof.
     Adds(&'static str, &'static str, &'static str),
 }
 use Try::{
     Adds, Asks, Back, Borrows, Calls, Elsewhere, Hands, Lies, Lures, Mixes, Repeats, Returns, Steals, Turns, Waits,
 };
 
-/// who | what they do | status, and the code that they are told (of a sign-in: whom it let in)
+/// description | scenario | status | error code, or who was signed in
 #[rustfmt::skip]
 const TABLE: &[(&str, Try, u16, &str)] = &[
     ("bob", Returns(""), 303, "somebody"),
@@ -86,7 +86,7 @@ const TABLE: &[(&str, Try, u16, &str)] = &[
     ("lured in the middle of a sign-in", Lures { begun: true }, 303, "unproven"),
     ("once more", Repeats { kept: false }, 303, "unproven"),
     ("once more, with the old cookie", Repeats { kept: true }, 303, "denied"),
-    // Another attempt has another verifier: that far it gets.
+    // The backdated attempt has another PKCE verifier, so `denied` shows that it passed the age check.
     ("in time", Waits(9), 303, "denied"),
     ("too late", Waits(11), 303, "unproven"),
 
@@ -186,11 +186,11 @@ async fn who_must_not_get_in_does_not() {
     scene.cluster.assert_no_panic();
 }
 
-/// Which attempt a browser has begun.
+/// The cookie that identifies a browser's sign-in attempt.
 const COOKIE: &str = "rushroom-signin";
 
 struct Scene {
-    // Nodes end before those whom they ask.
+    // Drop order: the nodes stop before their providers.
     cluster: Cluster,
     elsewhere: Cluster,
     node: String,
@@ -202,7 +202,7 @@ struct Scene {
     _home: tempfile::TempDir,
 }
 
-/// A node whose provider is lied about when that is wanted, and one of another issuer; alice, who sells a lot, and eve are signed in.
+/// Starts one node behind the proxy and one with another issuer. Signs in alice, who creates an auction, and eve.
 async fn scene() -> Scene {
     let home = tempfile::tempdir().unwrap();
     let [oidc, other] = ["one", "other"].map(|name| Oidc::start(&home.path().join(name)));
@@ -228,7 +228,7 @@ async fn scene() -> Scene {
     }
 }
 
-/// Bob begins to sign in at a node, and goes to the provider by an address that `ask` may change: his browser, and where he is sent back to.
+/// Starts bob's sign-in, letting `ask` change the authorization URL. Returns his browser and the callback URL.
 async fn goes(node: &str, ask: impl Fn(String) -> String) -> (Browser, String) {
     let mut bob = Browser::new();
     let begin = format!("{node}/auth/oidc?back=/a/lamp&login_hint=bob");
@@ -237,7 +237,7 @@ async fn goes(node: &str, ask: impl Fn(String) -> String) -> (Browser, String) {
     (bob, back)
 }
 
-/// An address with these parts of its query changed.
+/// Applies query changes (see `Try`) to a URL.
 fn altered(url: &str, changes: &str) -> String {
     fn name(pair: &str) -> &str {
         pair.split('=').next().unwrap_or_default()
@@ -251,13 +251,13 @@ fn altered(url: &str, changes: &str) -> String {
     format!("{place}?{}", old.chain(new).collect::<Vec<_>>().join("&"))
 }
 
-/// So many minutes ago, unix ms.
+/// The time `minutes` ago, in Unix ms.
 fn ago(minutes: u64) -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     now.as_millis() as u64 - minutes * 60_000
 }
 
-/// What the cluster derives from a text for one use: whoever knows its secret can (`router::auth::signer`).
+/// The HMAC of `text` for one purpose, derived from the cluster secret as in `router::auth::signer`.
 fn derived(purpose: &str, text: &str) -> String {
     let key = |secret: &[u8]| hmac::Key::new(hmac::HMAC_SHA256, secret);
     let master = key(&Secret::of(SECRET.as_bytes()).0);
@@ -269,7 +269,7 @@ fn sealed(purpose: &str, text: &str) -> String {
     format!("{text}.{}", derived(purpose, text))
 }
 
-/// Status and code of an answer.
+/// The status and error code of a response.
 fn coded((status, body): (u16, Value)) -> (u16, String) {
     (status, body["code"].as_str().unwrap_or_default().to_owned())
 }
@@ -325,7 +325,7 @@ impl Scene {
         }
     }
 
-    /// A browser opens what the provider answered, with these changes.
+    /// Opens the callback URL with these query changes, and returns the outcome.
     async fn opens(&self, (mut browser, back): (Browser, String), changes: &str) -> (u16, String) {
         let (response, to) = browser.step(&altered(&back, changes)).await;
         let status = response.status().as_u16();
@@ -360,7 +360,7 @@ impl Scene {
         self.opens((bob, back), "").await
     }
 
-    /// Bob's attempt, as if it had begun then.
+    /// Completes bob's sign-in with its cookie backdated by `minutes`.
     async fn waits(&self, minutes: u64) -> (u16, String) {
         let (mut bob, back) = goes(&self.node, identity).await;
         let (attempt, _) = bob.cookies[COOKIE].rsplit_once('.').unwrap();
@@ -397,7 +397,7 @@ impl Scene {
         (status, told["error"].as_str().unwrap_or_default().to_owned())
     }
 
-    /// With alice's token, signed by the cluster's own key where it isn't said otherwise.
+    /// Calls the API with a forgery of alice's token, signed with the cluster's key unless `wrong` says otherwise.
     async fn calls(&self, wrong: &Forged) -> (u16, String) {
         let token = self.alice["token"].as_str().unwrap();
         let cluster = Signer {
@@ -407,7 +407,7 @@ impl Scene {
         coded(me(&self.node, &cluster.forge(token, wrong).into()).await)
     }
 
-    /// A token of alice's, or of eve's; nobody has an empty one.
+    /// The access token of alice or eve, or an empty one for any other name.
     fn token(&self, who: &str) -> Value {
         match who {
             "alice" => self.alice["token"].clone(),
@@ -416,7 +416,7 @@ impl Scene {
         }
     }
 
-    /// Something that opens something of alice's, or did once; or else what the provider gave last.
+    /// A valid or expired credential by name. Other names select a token from the provider's latest response.
     async fn thing(&self, name: &str) -> String {
         let text = |value: &Value| value.as_str().unwrap().to_owned();
         let alice = text(&self.alice["user"]["id"]);

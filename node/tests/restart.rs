@@ -1,28 +1,28 @@
-//! `kill -9` of all three processes at once, and a restart: every acknowledged bid and every running countdown is there,
-//! and the outage took no bidding time.
+//! Kills all three nodes at once and restarts them. Every acknowledged bid and running countdown survives, and the
+//! outage uses up no bidding time.
 //!
-//! What the clock may do (G5) is said in stamps alone, since only they were promised. An acknowledged stamp lies on the
-//! disks of a majority, and a new office begins at the newest of those: so no later stamp may lie below it, by nothing at
-//! all. And of the time in which nobody ran, at most `clock.hold_ms` may count: that far a leader's reading may run ahead
-//! of what a majority has, and a bid may be stamped and acknowledged there. What an edge *shows* may be ahead of that
-//! for a moment (it extrapolates the leader's last reading), so a shown time from before the kill is compared with
-//! nothing; one from after it must have reached what was acknowledged.
+//! The clock guarantee (G5) covers only the timestamps of verdicts. An acknowledged timestamp is durable on a quorum,
+//! and a new leader epoch starts from the newest one, so no later timestamp may be lower. At most `clock.hold_ms` of
+//! the outage may count, because a leader may timestamp a bid that far ahead of what a quorum has.
+//!
+//! An edge extrapolates the time it displays, so a time displayed before the kill is not checked. One displayed after
+//! the restart must have reached the last acknowledged timestamp.
 
 use crate::common::{Cluster, PATIENCE, auction, people};
 use client::wire::{Auction, Verdict};
 use client::{Api, Session};
 use std::time::{Duration, Instant};
 
-/// The outage: long against every bound of the clock.
+/// Much longer than any tolerance of the clock.
 const OUTAGE: Duration = Duration::from_secs(3);
-/// What an outage may eat of bidding time (`clock.hold_ms`).
+/// The most bidding time that an outage may use up (`clock.hold_ms`).
 const HOLD_MS: u64 = 200;
-/// Auctions, spread over shards by their ids.
+/// Number of auctions. Their ids spread them over the shards.
 const AUCTIONS: usize = 4;
-/// Bids on each, from as many bidders.
+/// Bids per auction, each from a different bidder.
 const BIDS: usize = 12;
 
-/// An auction with the shard's clock in it, once the edge follows that.
+/// Polls an auction until the edge reports the shard clock with it.
 async fn with_clock(api: &Api, id: &str) -> Auction {
     let until = Instant::now() + PATIENCE;
     loop {
@@ -35,17 +35,17 @@ async fn with_clock(api: &Api, id: &str) -> Auction {
     }
 }
 
-/// A bid that was answered `accepted`.
+/// An acknowledged bid.
 struct Acked {
     id: String,
     key: String,
     amount: u64,
-    /// Before it was sent: its stamp is of no earlier moment.
+    /// Taken before sending, so the bid's timestamp is no earlier than this.
     sent: Instant,
     verdict: Verdict,
 }
 
-/// Opens all auctions and bids on each through every node; each bid is over the one before.
+/// Starts all auctions and places rising bids on each, rotating through the nodes.
 async fn bid_on_all(cluster: &Cluster, seller: &Session, bidders: &[Session]) -> Vec<Acked> {
     let mut acked = Vec::new();
     for place in 0..AUCTIONS {
@@ -85,7 +85,7 @@ async fn nothing_acknowledged_is_lost_and_no_bidding_time_passes() {
     }
 
     cluster.kill(&[0, 1, 2]);
-    // All are gone by now: up to here, and again from the start on, time may have counted.
+    // Bidding time may pass only before `killed` and after `started`.
     let killed = Instant::now();
     tokio::time::sleep(OUTAGE).await;
     let started = Instant::now();
@@ -98,7 +98,7 @@ async fn nothing_acknowledged_is_lost_and_no_bidding_time_passes() {
             (&was.phase, was.ends_at, was.price, &was.leader)
         );
         assert!(is.now >= Some(bid.verdict.ct), "{id} shows {:?}", is.now);
-        // The same id and body again: the first verdict, from before the restart.
+        // A retry returns the original verdict from before the restart.
         let again = api
             .with_token(&bidders[BIDS - 1].token)
             .bid(id, bid.amount, &bid.key)
@@ -108,7 +108,7 @@ async fn nothing_acknowledged_is_lost_and_no_bidding_time_passes() {
             (again.ok, again.seq, &again.h, again.ct, again.dup),
             (true, bid.verdict.seq, &bid.verdict.h, bid.verdict.ct, true)
         );
-        // And bidding goes on, at a stamp that tells how much time counted.
+        // A new bid's timestamp shows how much bidding time has passed.
         let next = api
             .with_token(&bidders[0].token)
             .bid(id, bid.amount + 100, "after")

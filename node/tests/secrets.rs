@@ -1,8 +1,7 @@
-//! What opens anything is told nowhere. A cluster that logs all it can has each of its secrets used for real, and some of those who are
-//! spoken to with them refuse it, are gone, or never were there. Then none is found in what the nodes logged, in what nodes and commands say
-//! of themselves, or in what callers hear who did something wrong.
+//! No secret leaks into logs, `/readyz`, metrics, CLI output or error responses. A cluster with debug logging uses each
+//! of its secrets, also with services that reject it, have stopped or do not exist.
 //!
-//! Whoever looks at nothing finds nothing: so in each of these places something must be found first that the test has put there.
+//! As a positive control, each searched output must contain a marker that the test put there.
 
 use crate::common::{
     Cluster, Node, PATIENCE, SECRET, STEADY, auction,
@@ -27,18 +26,18 @@ use serde_json::{Value, json};
 use std::process::Command;
 use tokio::{net::TcpListener, sync::mpsc, time::timeout};
 
-/// What is put into places to be found there: a server that no network has.
+/// The marker: a host name that never resolves.
 const CANARY: &str = "canary.invalid";
 
-// Passwords that are nowhere else.
+// Unique values, so that a match is always a leak.
 const REDIS: &str = "redis-52f1c09ab7e64d38";
 const ARCHIVE: &str = "archive-8d3b6e0f71a94c25";
 const TURN: &str = "turn-e94a17c05bd2f863";
 const SECRET_OLD: &str = "c3a95e17f0b24d686b1f7d2b19e8c635a40f3e8d52c7019bf6a4d81e0735bc92";
 
-/// What must not be told, each with a word for what it is.
+/// Each secret with a description.
 type Secrets = Vec<(&'static str, String)>;
-/// Where something may be told: its name, what was put there, and all that it says.
+/// An output to search: its name, its marker and its text.
 type Place = (String, String, String);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -94,7 +93,7 @@ fn found<'a>(text: &'a str, word: &str) -> Option<&'a str> {
     text.lines().find(|line| line.contains(word))
 }
 
-/// The last sixteen letters of a secret: that it is cut off, or written otherwise, before them hides nothing.
+/// The last 16 characters of a secret. Searching for these also finds a copy whose start is cut off or reformatted.
 fn end(secret: &str) -> &str {
     let secret = secret.trim_end_matches('=');
     &secret[secret.len() - 16..]
@@ -113,7 +112,7 @@ fn settings(oidc: &Oidc, s3: &S3, redis: &Service, push: &str) -> String {
     )
 }
 
-/// A push service that refuses what it gets: where it is, and by what word nodes prove themselves to it.
+/// Starts a push service that rejects every request. Returns its origin and the VAPID tokens it receives.
 async fn push_service() -> (String, mpsc::UnboundedReceiver<String>) {
     let (posted, heard) = mpsc::unbounded_channel();
     let refuse = |State(posted): State<mpsc::UnboundedSender<String>>, headers: HeaderMap| async move {
@@ -128,7 +127,7 @@ async fn push_service() -> (String, mpsc::UnboundedReceiver<String>) {
     (origin, heard)
 }
 
-/// Ann signs in, and adds another way to do so. Her session.
+/// Signs Ann in and links a second identity. Returns her session.
 async fn signs_in(nodes: &[String], secrets: &mut Secrets) -> Value {
     let mut browser = Browser::new();
     let begin = format!("{}/auth/oidc?back=/a/lamp&login_hint=ann", nodes[0]);
@@ -156,7 +155,7 @@ async fn signs_in(nodes: &[String], secrets: &mut Secrets) -> Value {
     session
 }
 
-/// A lot is on sale, with all that belongs to it. What its encoder has.
+/// Starts an auction with an upload and a viewer. Returns the stream key response.
 async fn sells(cluster: &Cluster, nodes: &[String], secrets: &mut Secrets) -> Value {
     let (seller, _) = people(&cluster.api(0), 0).await;
     let selling = cluster.api(0).with_token(&seller.token);
@@ -174,7 +173,7 @@ async fn sells(cluster: &Cluster, nodes: &[String], secrets: &mut Secrets) -> Va
     encoder
 }
 
-/// A browser puts something into the bucket itself. It is no picture, as its seller hears.
+/// Uploads through a presigned URL. The bytes are not an image, so the node responds with 415.
 async fn uploads(node: &str, seller: &Value, secrets: &mut Secrets) {
     let bytes = "no picture";
     let (http, token) = (client::tls::http().build().unwrap(), seller.as_str().unwrap());
@@ -195,7 +194,7 @@ async fn uploads(node: &str, seller: &Value, secrets: &mut Secrets) {
     secrets.push(("a signed address", part(door, "X-Amz-Signature").to_owned()));
 }
 
-/// Somebody watches, and gets a password for relays.
+/// Opens a WHEP session, which yields TURN and ICE credentials.
 async fn watches(node: &str, secrets: &mut Secrets) {
     let offer = format!(
         "v=0\r\no=- 1 1 IN IP4 127.0.0.1\r\ns=-\r\nt=0 0\r\na=group:BUNDLE 0\r\n\
@@ -220,7 +219,7 @@ async fn watches(node: &str, secrets: &mut Secrets) {
     ]);
 }
 
-/// Ann's browser wants to hear of her auctions. At which address.
+/// Registers a push subscription for Ann and returns its endpoint.
 async fn listens(node: &str, ann: &Value, push: &str, secrets: &mut Secrets) -> String {
     let (_, ours) = ask(node, "GET", "/api/v1/push", &ann["token"], json!({})).await;
     let pair = agreement::EphemeralPrivateKey::generate(&agreement::ECDH_P256, &SystemRandom::new()).unwrap();
@@ -235,7 +234,7 @@ async fn listens(node: &str, ann: &Value, push: &str, secrets: &mut Secrets) -> 
     endpoint
 }
 
-/// Ann bids, and somebody bids more: what she wants to hear of.
+/// Ann is outbid, which triggers a push notification.
 async fn is_outbid(cluster: &Cluster, ann: &Value) {
     let api = cluster.api(1);
     let (_, others) = people(&api, 1).await;
@@ -246,7 +245,7 @@ async fn is_outbid(cluster: &Cluster, ann: &Value) {
     }
 }
 
-/// What callers hear who hold the right thing and do the wrong one.
+/// Collects the error responses to requests that misplace valid credentials.
 async fn errs(nodes: &[String], ann: &Value, encoder: &Value, endpoint: &str) -> Place {
     let (key, token) = (&ann["key"], &ann["token"]);
     let deaf = json!({"endpoint": endpoint, "p256dh": key, "auth": key, "server_key": key});
@@ -268,11 +267,11 @@ async fn errs(nodes: &[String], ann: &Value, encoder: &Value, endpoint: &str) ->
     ("an answer".into(), CANARY.into(), heard)
 }
 
-/// What `rushroom config` says of settings with mistakes in them.
+/// The output of `rushroom config check` for invalid settings.
 fn mistakes(node: &Node) -> Place {
     let sets = [
         format!("{CANARY}=1"),
-        // A digit too many, an `=` that was forgotten, and a secret without its servers.
+        // An extra digit, a missing `=`, and a TURN secret without servers.
         format!("cluster.secret=0{SECRET}"),
         format!("redis.url redis://:{REDIS}@127.0.0.1"),
         "turn.urls=".into(),
@@ -286,13 +285,13 @@ fn mistakes(node: &Node) -> Place {
     ("rushroom config".into(), CANARY.into(), said)
 }
 
-/// All that a node says of itself, once it misses what isn't there.
+/// A node's log, `/readyz` and metrics, after it has reported the unavailable services.
 async fn tells(node: &Node) -> [Place; 3] {
     let get = async |path: &str| {
         let answer = reqwest::get(format!("{}{path}", node.http)).await.unwrap();
         answer.text().await.unwrap()
     };
-    // Whoever looks for something has the archive asked.
+    // A search makes the node contact the archive.
     get("/api/v1/search?q=lamp").await;
     misses(node, CANARY, true).await;
     misses(node, "redis gives no answer", true).await;
@@ -302,7 +301,7 @@ async fn tells(node: &Node) -> [Place; 3] {
     [
         (name("the log"), CANARY.into(), log),
         (name("/readyz"), CANARY.into(), ready),
-        // No stranger makes labels; its settings say which node it is.
+        // Labels never contain outside input, so the node id serves as the marker.
         (name("/metrics"), format!("node=\"{number}\""), metrics),
     ]
 }

@@ -1,10 +1,11 @@
-//! What a cluster can do without is taken away in the middle of an auction, one after the other: it hangs, and it dies. Bids are answered, nodes stay
-//! ready and say what they miss, and no more once it is back.
+//! Each optional service hangs and then crashes during an auction. Bids succeed throughout, and nodes stay ready and
+//! warn about the service until it is back.
 
 use crate::common::{Cluster, Node, PATIENCE, STEADY, auction, oidc::Oidc, people, s3::S3, service::Service};
 use std::time::{Duration, Instant};
 
-/// Waits until some node says that it misses something, or none does; all must be alive and ready all the time.
+/// Waits until some node's health endpoints mention `what` (or, if `wanted` is false, none does). All nodes must stay
+/// live and ready.
 async fn is_said(cluster: &Cluster, what: &str, wanted: bool) {
     let until = Instant::now() + PATIENCE;
     loop {
@@ -44,12 +45,12 @@ async fn whatever_hangs_or_dies_beside_an_auction_it_goes_on() {
     selling.start("lot").await.unwrap();
     let bidding = cluster.api(1).with_token(&bidders[0].token);
 
-    // what is taken away | what a node says of it
+    // service | expected warning
     let table = [
         (&s3.0, "the item media store gives no answer"),
         (&oidc.0, "new logins fail"),
         (&redis, "redis gives no answer"),
-        // Whoever leads the auction's shard notices, when it has something to write there.
+        // Only the shard's leader notices, when it has something to archive.
         (&cassandra, "the archive gives no answer"),
     ];
     let mut price = 1_000;
@@ -66,7 +67,7 @@ async fn whatever_hangs_or_dies_beside_an_auction_it_goes_on() {
                 service.again();
             }
         }
-        // Those that are asked now and then only come back meanwhile.
+        // Services that are probed only periodically recover in parallel.
         for (_, words) in table {
             is_said(&cluster, words, false).await;
         }

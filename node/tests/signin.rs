@@ -1,4 +1,4 @@
-//! People sign in by a real identity provider at a real cluster, stay signed in over the death of a node, and leave.
+//! Sign-in with a real OpenID Connect provider: sessions, account management, linked identities, bans and key rotation.
 
 use crate::common::{
     Cluster, PATIENCE, SECRET, auction,
@@ -28,7 +28,7 @@ async fn somebody_signs_in_stays_and_leaves() {
     let nodes: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
     let first = key(&Browser::new().arrive(&nodes[0], "alice").await);
 
-    // At another node: accounts are the cluster's.
+    // Accounts are replicated, so another node can refresh the session.
     let (status, session) = refresh(&nodes[1], &first).await;
     assert_eq!(
         (status, &session["user"]["name"]),
@@ -45,7 +45,7 @@ async fn somebody_signs_in_stays_and_leaves() {
         ),
         (200, &json!("alice"), 1)
     );
-    // Whoever comes again is the same person, and signed in twice.
+    // A second sign-in gives the same account a second session.
     let second = key(&Browser::new().arrive(&nodes[2], "alice").await);
     let (_, again) = refresh(&nodes[2], &second).await;
     assert_eq!(again["user"]["id"], session["user"]["id"]);
@@ -57,11 +57,11 @@ async fn somebody_signs_in_stays_and_leaves() {
         2
     );
 
-    // A node dies: whoever it led is answered by others.
+    // Sessions survive the loss of a node.
     cluster.kill(&[0]);
     let (status, next) = refresh(&nodes[1], session["key"].as_str().unwrap()).await;
     assert_eq!(status, 200, "{next:#}");
-    // The first key was used two turns ago: somebody has copied it, and nobody goes on with that session.
+    // Reusing a refresh token from two rotations ago indicates theft and revokes the whole session.
     let (status, told) = refresh(&nodes[2], &first).await;
     assert_eq!((status, &told["code"]), (401, &json!("session_ended")));
     assert_eq!(refresh(&nodes[1], next["key"].as_str().unwrap()).await.0, 401);
@@ -190,7 +190,7 @@ async fn an_account_is_its_owners_and_operators_may_close_it() {
     assert_eq!(last_said(&node, "jar").await, nameless, "what she said is nobody's");
 }
 
-/// Who said the last line that the archive has of a chat, and what, once it has any.
+/// Waits for an auction's archived chat, and returns the author and text of the latest message.
 async fn last_said(node: &str, auction: &str) -> (String, String) {
     let until = Instant::now() + PATIENCE;
     loop {
@@ -205,7 +205,7 @@ async fn last_said(node: &str, auction: &str) -> (String, String) {
     }
 }
 
-/// One person, two identities, one account; and nobody gets a way into another's.
+/// Two linked identities lead to one account, and no user can link an identity that belongs to another.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_way_to_sign_in_leads_to_the_same_account() {
     const ADD: &str = "/api/v1/me/identities";
@@ -220,7 +220,7 @@ async fn another_way_to_sign_in_leads_to_the_same_account() {
     };
     let (ann, eve) = (sign_in("ann").await, sign_in("eve").await);
     let id = |session: &Value| session["user"]["id"].as_str().unwrap().to_owned();
-    // What a page gets that adds `who` to the account behind `session`.
+    // The proof for linking the identity `who` to the account of `session`.
     let proof = async |session: &Value, who: &str| {
         let ticket = ticket(&nodes[0], &session["token"]).await;
         proof(&nodes[0], &ticket, who).await
@@ -240,7 +240,7 @@ async fn another_way_to_sign_in_leads_to_the_same_account() {
     assert_eq!(add(&ann, &second).await.0, 200, "handed in twice");
     assert_eq!(id(&sign_in("ann2").await), id(&ann));
 
-    // What leads to one account can't be had by another, nor can an account's first identity.
+    // Neither a linked identity nor an account's primary identity can be linked to another account.
     for who in ["ann2", "ann"] {
         let (status, told) = add(&eve, &proof(&eve, who).await).await;
         assert_eq!((status, &told["code"]), (409, &json!("identity_taken")), "{who}");
@@ -261,7 +261,7 @@ async fn another_way_to_sign_in_leads_to_the_same_account() {
     assert_ne!(id(&sign_in("ann2").await), id(&ann), "a person of their own again");
 }
 
-/// A token is good for minutes, unless nodes tell each other.
+/// An access token stays valid for minutes unless its revocation reaches the other nodes through Redis.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_signs_out_everywhere_is_out_at_every_node() {
     let home = tempfile::tempdir().unwrap();
@@ -286,7 +286,7 @@ async fn who_signs_out_everywhere_is_out_at_every_node() {
     }
 }
 
-/// An operator shuts somebody out. Where that isn't said their token is good for minutes yet, and no auction listens to it any more.
+/// An operator bans a user. Other nodes still accept the user's token, but every auction rejects the user at once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_is_blocked_is_out_of_every_auction_at_once() {
     let home = tempfile::tempdir().unwrap();
@@ -350,7 +350,7 @@ async fn who_is_blocked_is_out_of_every_auction_at_once() {
     }
     assert_eq!(say("after").await, "quiet");
     assert_eq!(refresh(&node, bob["key"].as_str().unwrap()).await.0, 403);
-    // Their bid stands: no word lowers a live auction's price. And a mistake can be taken back.
+    // The existing bid stands, because a live price never falls. The ban can be lifted.
     assert_eq!(
         api.auction("lot-a").await.unwrap().leader.as_deref(),
         bob["user"]["id"].as_str()
@@ -359,11 +359,11 @@ async fn who_is_blocked_is_out_of_every_auction_at_once() {
     assert!(bob_bids.bid("lot-b", 1_000, "k3").await.unwrap().ok);
 }
 
-/// What became of people's calls, and in words what was wrong.
+/// The outcome of every request, with a description of each failure.
 type Calls = Arc<Mutex<Vec<Result<(), String>>>>;
 
-/// The cluster's secret is replaced in the nodes' settings while people go on: first the new one is believed, then it signs. Nothing restarts, so
-/// they have no reason to try anything twice.
+/// Rotates the cluster secret under load: nodes first accept the new secret, then sign with it. No node restarts, so no
+/// request may fail or need a retry.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_are_replaced_and_no_token_is_refused() {
     let home = tempfile::tempdir().unwrap();
@@ -392,7 +392,7 @@ async fn keys_are_replaced_and_no_token_is_refused() {
             let keys = believes(node, &[signs, believed]).await;
             let fresh = post(node, "/api/v1/auth/guest", &json!({})).await.1;
             assert!(is_signed(old, &keys) && is_signed(fresh["token"].as_str().unwrap(), &keys));
-            // All four come by at all three nodes, with three calls each, before anything else changes.
+            // Before the next change, wait for 4 users to make 3 requests on each of 3 nodes.
             let (made, until) = (calls.lock().unwrap().len(), Instant::now() + PATIENCE);
             while calls.lock().unwrap().len() < made + 36 {
                 assert!(Instant::now() < until, "nobody calls any more");
@@ -411,11 +411,11 @@ async fn keys_are_replaced_and_no_token_is_refused() {
     assert_eq!(me(&nodes[0], &first).await.0, 401, "the old secret is gone");
 }
 
-/// Somebody who reads, bids and stays signed in, each time at another node.
+/// A user who reads, bids and refreshes the session in a loop, on a different node each time.
 async fn goes_on(nodes: Vec<String>, mut session: Value, calls: Calls) {
     let (http, who) = (Client::new(), session["user"]["id"].as_str().unwrap().to_owned());
     let first = session["token"].as_str().unwrap().to_owned();
-    // Within what one person may do.
+    // Stay below the per-user rate limit.
     let mut pace = tokio::time::interval(Duration::from_millis(50));
     for (turn, node) in nodes.iter().cycle().enumerate() {
         pace.tick().await;
@@ -432,7 +432,7 @@ async fn goes_on(nodes: Vec<String>, mut session: Value, calls: Calls) {
                 Ok(answer) => (answer.status().as_u16(), answer.json().await.unwrap_or_default()),
                 Err(error) => (0, json!(error.to_string())),
             };
-            // Others bid, too: that a bid is too low is an answer.
+            // Other users bid too, so a rejected bid counts as success.
             let is_good = status == 200 || told["verdict"].is_object();
             let wrong = || format!("{node}, turn {turn}: {status} {told}");
             calls.lock().unwrap().push(is_good.then_some(()).ok_or_else(wrong));
@@ -443,7 +443,7 @@ async fn goes_on(nodes: Vec<String>, mut session: Value, calls: Calls) {
     }
 }
 
-/// The keys by which everybody can verify a node's tokens, once they are those of these secrets, the one that signs first.
+/// Waits until a node's JWKS holds exactly the public keys of `secrets`, signing key first, and returns it.
 async fn believes(node: &str, secrets: &[&str]) -> Vec<Value> {
     let public = |secret: &&str| {
         let pair = Ed25519KeyPair::from_seed_unchecked(&Secret::of(secret.as_bytes()).0).unwrap();
@@ -463,7 +463,7 @@ async fn believes(node: &str, secrets: &[&str]) -> Vec<Value> {
     }
 }
 
-/// Whether the one of these keys that a token names has signed it.
+/// Verifies a token's signature with the key that its `kid` names.
 fn is_signed(token: &str, keys: &[Value]) -> bool {
     let header = liar::read(token, 0);
     let key = keys.iter().find(|key| key["kid"] == header["kid"]).unwrap();
@@ -473,7 +473,7 @@ fn is_signed(token: &str, keys: &[Value]) -> bool {
     key.verify(message.as_bytes(), &signature).is_ok()
 }
 
-/// `client` is what others build on: signed in by the key that a browser brought.
+/// The `client` crate, signed in with a browser's refresh token, supports the same flows as the web app.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_program_does_for_its_account_what_a_page_does() {
     let home = tempfile::tempdir().unwrap();
@@ -514,7 +514,7 @@ async fn a_program_does_for_its_account_what_a_page_does() {
     assert_eq!(ann.order("jar").await.unwrap_err().code(), Some("session_ended"));
 }
 
-/// A search finds these, one on each page, once the archive has them.
+/// Waits until a search, read one result per page, finds exactly `wanted`.
 async fn finds(api: &Api, words: &str, wanted: &[&str]) {
     let wish = Search {
         q: Some(words.into()),

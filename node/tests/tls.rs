@@ -1,5 +1,5 @@
-//! A cluster whose nodes speak TLS: it works as one that doesn't; certificates are replaced under running bids; who has
-//! none, or the wrong one, gets nowhere; and what an operator does is kept under the certificate's name.
+//! A cluster with mutual TLS: certificate rotation under load, refusal of missing or wrong certificates, and auditing
+//! under the certificate's identity.
 
 use crate::common::{Cluster, PATIENCE, auction, people};
 use std::path::Path;
@@ -25,7 +25,7 @@ fn made(args: &[&str]) {
     );
 }
 
-/// An authority, and certificates of three nodes, an operator and an auditor.
+/// Creates a CA and certificates for three nodes, an operator and an auditor.
 fn papers(dir: &Path) {
     let d = dir.to_str().unwrap();
     made(&["node", "init-ca", "--out", d]);
@@ -46,7 +46,7 @@ fn settings(dir: &str) -> String {
     )
 }
 
-/// `rushroom admin` as `who`; its exit code and all that it said.
+/// Runs `rushroom admin` with the certificate of `who`. Returns the exit code and the combined output.
 fn admin(cluster: &Cluster, dir: &str, who: Option<&str>, args: &[&str]) -> (i32, String) {
     let mut all = vec!["admin".to_owned(), "--node".into(), cluster.nodes[0].grpc.clone()];
     if let Some(who) = who {
@@ -78,7 +78,7 @@ async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     }
 }
 
-/// Gives node 1 the certificate of node 2: it notices, and goes on with its own.
+/// Installs node 2's certificate on node 1, which must reject it and keep its current one.
 async fn mix_up(cluster: &Cluster, d: &str) {
     std::fs::copy(format!("{d}/node-2.crt"), format!("{d}/node-1.crt")).unwrap();
     std::fs::copy(format!("{d}/node-2.key"), format!("{d}/node-1.key")).unwrap();
@@ -139,7 +139,7 @@ async fn certificates_are_replaced_under_running_bids() {
         .await;
     }
     let after = more(before + 30).await;
-    // A process that starts now shakes hands anew with all the others, which took new files while they ran.
+    // A restarted node makes new handshakes, which exercise the certificates that its peers reloaded.
     cluster.kill(&[2]);
     cluster.start_all().await;
     more(after + 30).await;
@@ -162,7 +162,7 @@ async fn a_person_is_what_the_certificate_says() {
     let d = dir.path().to_str().unwrap();
     papers(dir.path());
     let mut cluster = Cluster::start(&settings(d)).await;
-    // who | what | exit code | said
+    // certificate | arguments | exit code | expected output
     let table: &[(Option<&str>, &[&str], i32, &str)] = &[
         (Some("operator-alice"), &["status"], 0, "3 nodes: 3 answer"),
         (Some("auditor-bob"), &["status"], 0, "3 nodes: 3 answer"),
@@ -188,7 +188,7 @@ async fn a_person_is_what_the_certificate_says() {
     }
     let (_, kept) = admin(&cluster, d, Some("auditor-bob"), &["ops", "list"]);
     assert!(kept.contains("operator alice (as somebody)"), "{kept}");
-    // An override's owner, too, is the certificate's holder.
+    // An override's owner also comes from the certificate.
     let pin = ["shard", "pin", "1", "1", "--dry-run"];
     let (exit, told) = admin(&cluster, d, Some("operator-alice"), &pin);
     assert_eq!(exit, 0, "{told}");
@@ -197,7 +197,7 @@ async fn a_person_is_what_the_certificate_says() {
     let (_, told) = admin(&cluster, d, Some("auditor-bob"), &["shard", "explain", "1"]);
     assert!(told.contains("operator alice (as somebody)"), "{told}");
 
-    // A node that joins needs a certificate, too, and comes in as itself.
+    // A joining node authenticates with its own certificate.
     issue(d, &["--node", "4"]);
     cluster.admit_with(4, "d", &settings(d)).await;
     let (_, told) = admin(&cluster, d, Some("operator-alice"), &["status"]);
@@ -245,7 +245,7 @@ fn a_node_with_files_that_are_not_good_together_does_not_start() {
     assert!(told.contains("[tls_wrong_name]"), "{told}");
     let told = with("ca.crt", "node-1.crt", "nothing.key");
     assert!(told.contains("[tls_file]"), "{told}");
-    // Half of them, or none beyond loopback, is a fault of the settings.
+    // Partial TLS settings, or plaintext beyond loopback, are config errors.
     let told = start(
         &[
             own.to_vec(),

@@ -1,8 +1,8 @@
-//! One bid's trace: browser's context -> edge of one node -> leader on another -> log -> feed of every replica, as an
-//! OTLP collector receives it.
+//! A bid produces one trace in a real OTLP collector: from the browser's context through the edge node, the leader on
+//! another node and the Raft log to every replica's feed.
 //!
-//! `RUSHROOM_TEST_OTLP_GRPC` and `RUSHROOM_TEST_OTLP_QUERY` name a running `.ci/services/otel`; without them the test
-//! starts one in a folder of its own (which needs what `.ci/services/otel install` fetches).
+//! `RUSHROOM_TEST_OTLP_GRPC` and `RUSHROOM_TEST_OTLP_QUERY` select a running `.ci/services/otel`. Without them the test
+//! starts its own, which requires `.ci/services/otel install`.
 
 use crate::common::{Cluster, auction, people};
 use serde_json::Value;
@@ -61,7 +61,7 @@ impl Collector {
         }
     }
 
-    /// The spans of our trace with this name, once there are `min`.
+    /// Waits for at least `min` spans with this name in the test's trace.
     async fn spans(&self, name: &str, min: usize) -> Vec<Value> {
         let url = format!("{}/spans?trace={TRACE}&name={name}&min={min}&timeout=30", self.query);
         let answer = reqwest::get(&url).await.unwrap();
@@ -94,7 +94,7 @@ async fn one_bid_is_one_trace_from_the_edge_to_every_feed() {
     let api = cluster.api(0);
     let (seller, bidders) = people(&api, 1).await;
 
-    // An auction that the asked node (place 0) doesn't lead, so that the bid crosses nodes.
+    // Node 1 receives the bid and must forward it to a leader on another node.
     let id = led_elsewhere(&cluster).await;
     let selling = api.with_token(&seller.token);
     selling.create(&auction(&id, 600_000)).await.unwrap();
@@ -119,7 +119,7 @@ async fn one_bid_is_one_trace_from_the_edge_to_every_feed() {
             spans.insert(text(&span, "span").to_string(), span);
         }
     }
-    // Whatever lies between them must lead up to the browser's span too.
+    // Every span must descend from the browser's span.
     for span in spans.values() {
         let mut up = span.clone();
         let mut steps = 0;
@@ -151,7 +151,7 @@ async fn one_bid_is_one_trace_from_the_edge_to_every_feed() {
     );
 }
 
-/// A span of our trace by its id.
+/// Fetches a span of the test's trace by id.
 async fn ancestor(collector: &Collector, id: &str) -> Value {
     let url = format!("{}/spans?trace={TRACE}&span={id}&min=1&timeout=30", collector.query);
     let answer = reqwest::get(&url).await.unwrap();
@@ -163,7 +163,7 @@ async fn ancestor(collector: &Collector, id: &str) -> Value {
     spans[0].clone()
 }
 
-/// An auction's id whose shard node 1 doesn't lead.
+/// An auction id whose shard is not led by node 1.
 async fn led_elsewhere(cluster: &Cluster) -> String {
     let me = cluster.nodes[0].id;
     let until = std::time::Instant::now() + crate::common::PATIENCE;

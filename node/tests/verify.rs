@@ -1,7 +1,7 @@
-//! `rushroom verify` on what a running cluster exports: it holds at every moment, and no field of it can be altered.
+//! `rushroom verify` accepts a real cluster's exports in every auction phase, and detects a change to any field.
 //!
 //! ```text
-//!   three nodes --GET export--> text --(as it is, or with one thing changed)--> rushroom verify --> exit code, code word
+//!   three nodes --GET export--> text --(unchanged, or one change)--> rushroom verify --> exit code, error code
 //! ```
 
 use crate::common::{Cluster, PATIENCE, auction, people};
@@ -11,13 +11,13 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 use testkit::timing;
 
-/// Exports of one auction, as it went.
+/// Exports of one auction in successive phases.
 struct Exports {
     draft: String,
     live: String,
     paused: String,
     sold: String,
-    /// Another one, called off.
+    /// The export of a second, cancelled auction.
     cancelled: String,
 }
 
@@ -47,7 +47,7 @@ async fn exports(cluster: &Cluster) -> Exports {
     let draft = export("lot").await;
     selling.start("lot").await.unwrap();
     bid(0, 1_000, "first").await;
-    // The reserve is 1,500: this covers it.
+    // This proxy bid covers the reserve of 1,500.
     let most = api.with_token(&bidders[1].token).max_bid("lot", 1_700, "second").await;
     assert!(most.as_ref().is_ok_and(|verdict| verdict.price == 1_500), "{most:?}");
     let live = export("lot").await;
@@ -61,7 +61,7 @@ async fn exports(cluster: &Cluster) -> Exports {
     selling.cancel("off", "cracked").await.unwrap();
     let cancelled = export("off").await;
     let until = Instant::now() + PATIENCE;
-    // The node's own replica may come to the close a moment after the leader.
+    // The local replica may apply the close later than the leader.
     let sold = loop {
         let sold = api.export("lot", true).await.unwrap();
         if sold.contains("\"ty\":\"close\"") {
@@ -79,7 +79,7 @@ async fn exports(cluster: &Cluster) -> Exports {
     }
 }
 
-/// What `rushroom verify` says: its last line, or the line of its refusal.
+/// Runs `rushroom verify`. Returns the last line of stdout on success, and stderr on failure.
 fn verify(text: &str) -> Result<String, String> {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), text).unwrap();
@@ -107,7 +107,7 @@ fn refused(text: &str, code: &str, what: &str) {
     }
 }
 
-/// Another value of the same kind.
+/// A different value of the same type.
 fn other(value: &Value) -> Value {
     match value {
         Value::Bool(is) => json!(!is),
@@ -130,7 +130,7 @@ fn text(lines: &[Value]) -> String {
     lines.iter().map(|line| format!("{line}\n")).collect()
 }
 
-/// Which check finds each field of the head.
+/// The error code expected when this header field is altered.
 fn head_code(field: &str) -> String {
     let code = match field {
         "id" => "event.hash",
@@ -169,9 +169,9 @@ fn no_field_can_be_altered(sold: &str) {
         altered[0]["auction"][format!("{field}2")] = value.clone();
         refused(&text(&altered), "file.unknown", &format!("the head with a {field}2"));
     }
-    // The last line is the replica's word about itself.
+    // The last line is the replica's trailer, not an event.
     let events = 1..lines.len() - 1;
-    // One event of each type will do: under load holds come by the dozen.
+    // Test one event of each type, because a loaded machine produces dozens of clock stalls.
     let mut types = std::collections::BTreeSet::new();
     for at in events.clone().filter(|at| types.insert(lines[*at]["ty"].to_string())) {
         for (field, value) in lines[at].as_object().unwrap() {
@@ -213,7 +213,7 @@ fn no_field_can_be_altered(sold: &str) {
     refused(&twice, "file.twice", "a field twice");
 }
 
-/// At each moment the export holds, and the last line says how far.
+/// Every export verifies, and the summary line states how much it proves.
 fn what_an_export_proves_is_said(exports: &Exports) {
     let table = [
         (&exports.draft, "nothing but the form; it is draft"),

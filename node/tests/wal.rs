@@ -1,4 +1,4 @@
-//! `rushroom wal` on the folder of a node: alive, dead, damaged, and none at all.
+//! `rushroom wal` on the data directory of a running node, a stopped node, a corrupt WAL and a missing one.
 
 use placement::{Node, NodeId};
 use raft_store::{Host, Options, wal};
@@ -6,7 +6,7 @@ use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-/// A node alone, with two shards, open in this process.
+/// Opens a single-node host with two shards in this process.
 async fn node(dir: &Path) -> Host {
     let founder = Node {
         id: NodeId(1),
@@ -65,7 +65,7 @@ fn segment(dir: &Path) -> PathBuf {
     dir.join("wal").join("wal-0000000000000001.seg")
 }
 
-/// The end in pieces: for no shard is that 'sound'.
+/// A torn last batch could belong to any shard, so none is reported as sound.
 fn torn_is_told(dir: &Path, whole: &[u8]) {
     let mut torn = whole.to_vec();
     let end = torn.iter().rposition(|byte| *byte != 0).unwrap();
@@ -78,7 +78,7 @@ fn torn_is_told(dir: &Path, whole: &[u8]) {
     }
 }
 
-/// One flipped bit in an entry of shard 1: it is hurt, nobody else is. Then a header that can't be read.
+/// A flipped bit in an entry of shard 1 marks only that shard corrupt. A corrupt segment header affects all shards.
 fn damage_is_told(dir: &Path, mut damaged: Vec<u8>, lines: &[Value]) {
     let entry = lines.iter().find(|line| line["kind"] == "entry").unwrap();
     damaged[entry["at"].as_u64().unwrap() as usize + 40] ^= 1;
@@ -97,7 +97,7 @@ fn damage_is_told(dir: &Path, mut damaged: Vec<u8>, lines: &[Value]) {
     check(&["verify", "--group", "2"], dir, 0, &other);
     check(&["dump"], dir, 1, &["lost"]);
     check(&["dump", "--group", "1"], dir, 1, &["lost"]);
-    // Nothing is left of a shard that may have been there: it isn't sound, it isn't 'no such shard'.
+    // An unknown shard may have been in the lost range, so it is reported as corrupt, not as sound or absent.
     check(&["verify", "--group", "77"], dir, 1, &["damaged"]);
     let json: Value = serde_json::from_str(&check(&["verify", "--json"], dir, 1, &[])).unwrap();
     let hurt = json["shards"]
@@ -110,7 +110,7 @@ fn damage_is_told(dir: &Path, mut damaged: Vec<u8>, lines: &[Value]) {
         vec![1]
     );
 
-    // A header that can't be read: a node would not start.
+    // A corrupt segment header would stop the node from starting.
     damaged[20] ^= 1;
     std::fs::write(segment(dir), &damaged).unwrap();
     check(&["verify"], dir, 1, &["a node would refuse to start", "damaged header"]);
@@ -133,7 +133,7 @@ async fn a_log_is_shown_alive_dead_and_damaged() {
     host.shutdown().await;
     drop(host);
 
-    // Dead, by its own folder or the node's; nothing was changed by looking.
+    // The command accepts the node, Raft or WAL directory of a stopped node, and modifies nothing.
     let before = std::fs::read(segment(dir)).unwrap();
     check(&["ls"], dir, 0, &["no node has it open"]);
     check(&["verify"], home.path(), 0, &["sound"]);

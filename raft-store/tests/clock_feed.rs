@@ -1,4 +1,4 @@
-//! The feed over a log in memory: no gap, no repeat, and no follower that holds the others up.
+//! The event feed over an in-memory log: no gaps, no duplicates, and a slow subscriber does not delay the others.
 
 use crate::clock_support::{FakeLog, bid, definition, id, seller};
 use auction::{Action, Applied, Command, Entry, FeedItem, Office, Position, Stamp, Stamped};
@@ -15,7 +15,7 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// A replica whose log is written by the test: no proposer, so every event comes when the test says so.
+/// A replica without a proposer. The test applies each entry itself, which fixes the timing of events.
 struct Replica {
     log: Arc<FakeLog>,
     n: u64,
@@ -23,7 +23,7 @@ struct Replica {
 }
 
 impl Replica {
-    /// With `lamp` live: its event 1.
+    /// A replica on which `lamp` has started, which is its event 1.
     fn live() -> Self {
         let log = FakeLog::new(Duration::ZERO);
         let mut replica = Replica { log, n: 0, price: 100 };
@@ -57,7 +57,7 @@ impl Replica {
         self.log.feed.publish(&done, &state.shard);
     }
 
-    /// `count` accepted bids, one event each.
+    /// Applies `count` accepted bids, one event each.
     fn bids(&mut self, count: u64) {
         for _ in 0..count {
             self.price += 1;
@@ -76,7 +76,7 @@ impl Replica {
     }
 }
 
-/// What comes without waiting, in short: `s5` a snapshot at 5, `6` an event, `c` a change.
+/// The items available without waiting, abbreviated: `s5` is a snapshot at 5, `6` an event and `c` a change.
 async fn ready(feed: &mut BoxStream<'static, FeedItem>) -> String {
     let mut words = Vec::new();
     while let Ok(Some(item)) = tokio::time::timeout(Duration::from_millis(1), feed.next()).await {
@@ -99,7 +99,7 @@ async fn complete_after_the_offset_or_opened_by_a_snapshot() {
         (Some(0), "1 2 3", "4 5"),
         (Some(2), "3", "4 5"),
         (Some(3), "", "4 5"),
-        // Fed by a quicker replica before: exactly what comes after, as soon as it is here.
+        // The subscriber comes from a replica that was further ahead, and gets only the later events.
         (Some(4), "", "5"),
         (Some(9), "", ""),
     ] {
@@ -158,7 +158,7 @@ async fn an_installed_snapshot_leaves_no_gap() {
     let mut feed = replica.follow(None).await;
     assert_eq!(ready(&mut feed).await, "s1");
     {
-        // The state jumps ahead, as by a snapshot: nobody published these events here.
+        // Advance the state without publishing, as installing a snapshot does.
         let mut state = replica.log.state().write();
         let mut entry = Entry {
             office: Office { term: 1, turn: 0 },
@@ -200,7 +200,7 @@ async fn a_room_lives_as_long_as_it_is_followed() {
     assert_eq!(replica.log.feed.rooms(), 0);
 }
 
-/// A log whose auctions have all left memory, and can't be read; it counts looks at its state.
+/// A log whose auctions are all cold and corrupt. It counts accesses to its state.
 struct Away {
     log: Arc<FakeLog>,
     looks: AtomicUsize,
@@ -237,7 +237,8 @@ impl Log for Away {
     }
 }
 
-/// An entry that names a cold auction brings it into memory for a moment: who looks twice may miss it both times.
+/// An entry can briefly load a cold auction into memory, so checking memory and disk under separate locks could miss it
+/// in both.
 #[tokio::test(start_paused = true)]
 async fn memory_and_disk_are_one_look_and_what_cannot_be_read_is_not_called_unknown() {
     let replica = Replica::live();

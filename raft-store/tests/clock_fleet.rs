@@ -1,4 +1,5 @@
-//! Nodes with wrong clocks, on three real hosts: found by their peers, led around, and back when they are good again.
+//! Clock skew on three real hosts. Peers detect a faulty clock, and its node gives up leadership until the clock
+//! recovers.
 
 use crate::common::{Cluster, bid, command, definition, id, open_auction};
 use auction::{Action, Phase};
@@ -20,11 +21,11 @@ use std::{
 };
 use testkit::timing;
 
-/// A machine's clocks that can be set wrong while it runs.
+/// A time source whose rate and offset can be changed at runtime.
 #[derive(Debug)]
 struct Crystal {
     real: time::Time,
-    /// Since real µs, at own µs, by so many parts per million of real time.
+    /// The real time and own time of the last change (µs), and the rate since then (ppm of real time).
     run: Mutex<(u64, u64, u64)>,
     wall_ahead_us: AtomicU64,
 }
@@ -35,13 +36,13 @@ impl Crystal {
     fn new() -> Arc<Crystal> {
         Arc::new(Crystal {
             real: Time::default(),
-            // Steps back must not reach 0.
+            // Start high, so that backward steps do not underflow.
             run: Mutex::new((0, 100_000_000, RIGHT)),
             wall_ahead_us: AtomicU64::new(0),
         })
     }
 
-    /// From now on at another rate, after a step.
+    /// Steps the monotonic clock by `step_us` and sets its rate.
     fn set(&self, rate_ppm: u64, step_us: i64) {
         let now = self.mono_us();
         *self.run.lock().unwrap() = (self.real.mono_us(), now.checked_add_signed(step_us).unwrap(), rate_ppm);
@@ -62,7 +63,7 @@ impl Source for Crystal {
 const ODD: u64 = 2;
 const SHARDS: u32 = 6;
 
-/// Three nodes, of which one has the clock given.
+/// Starts three nodes. Node `ODD` uses `crystal` as its time source.
 async fn cluster(crystal: &Arc<Crystal>) -> Cluster {
     let raft = RaftOptions {
         home_after: Duration::from_millis(200),
@@ -70,7 +71,7 @@ async fn cluster(crystal: &Arc<Crystal>) -> Cluster {
     };
     let mut cluster = Cluster::new(SHARDS, raft);
     cluster.times.insert(ODD, Time::of(crystal.clone()));
-    // A shorter memory, so that the test needn't wait for the full one.
+    // A short comparison window keeps the test fast.
     cluster.compare = compare::Options {
         window_ms: 2_000,
         slot_ms: 100,
@@ -93,12 +94,12 @@ fn reasons(cluster: &Cluster, node: u64) -> Vec<Unfit> {
     clock.unfit.iter().map(|(reason, _)| *reason).collect()
 }
 
-/// Has a node lead a shard, as an operator would.
+/// Transfers a shard's leadership to `node`.
 async fn give(cluster: &Cluster, shard: ShardId, node: u64) {
     while cluster.leader_of(shard) != Some(node) {
         if let Some(leader) = cluster.leader_of(shard) {
             let host = &cluster.running[&leader].host;
-            // Refused while a replica lags or is thought unfit: asked again.
+            // The transfer is refused while the target lags or is considered degraded, so retry.
             let _ = host.hand_over(shard, NodeId(leader), Some(NodeId(node))).await;
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -109,8 +110,8 @@ fn all_led(cluster: &Cluster) -> bool {
     (0..=SHARDS).all(|shard| cluster.leader_of(ShardId(shard)).is_some())
 }
 
-/// Both peers of the odd node come to measure its rate, as `rushroom_clock_rate_ppm` tells it: by whichever clock runs faster,
-/// once they have compared for as long as they remember.
+/// Waits until both peers measure the faulty node's drift to within 20%. Like `rushroom_clock_rate_ppm`, the drift is
+/// relative to the faster clock. It takes a full comparison window to converge.
 async fn measured(cluster: &Cluster, rate_ppm: u64, name: &str) {
     let right = RIGHT as i64;
     let expect = (rate_ppm as i64 - right) * right / rate_ppm.max(RIGHT) as i64;
@@ -122,8 +123,8 @@ async fn measured(cluster: &Cluster, rate_ppm: u64, name: &str) {
     cluster.until(&what, |c| close(c, 1) && close(c, 3)).await;
 }
 
-/// Whatever is wrong with a node's monotonic clock: its peers' comparison finds it, it gives every leadership away and
-/// gets none, bids go on, and it leads again once its clock has been good for as long as clocks are compared.
+/// For each fault of the monotonic clock, skew detection marks the node degraded, its leaderships move away and bids
+/// continue. It may lead again after one comparison window with a correct clock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_clock_strays_leads_nothing_until_it_is_good() {
     let crystal = Crystal::new();
@@ -163,14 +164,14 @@ async fn a_node_whose_clock_strays_leads_nothing_until_it_is_good() {
                 [1, 3].iter().all(|node| shuns(c, *node))
             })
             .await;
-        // A step is no rate: how much of one it looks like depends on when it was.
+        // A step has no defined rate: the apparent drift depends on when it happened.
         if rate != RIGHT {
             measured(&cluster, rate, name).await;
         }
         n += 1;
         assert_eq!(bid(&cluster, shard, &auction, n).await.outcome, Ok(()));
-        // A shard whose leader goes silent on a crowded machine may elect it, as nobody refuses it a vote
-        // (docs/design/replication.md): then it hands that over, too.
+        // On a loaded machine the node may still win an election, because votes ignore node health
+        // (docs/design/replication.md). It then transfers that leadership too.
         let rid = format!("nothing stays with it while it is {name}");
         cluster.until(&rid, |c| led_by(c, ODD).is_empty()).await;
         crystal.set(RIGHT, 0);
@@ -185,12 +186,11 @@ async fn a_node_whose_clock_strays_leads_nothing_until_it_is_good() {
     cluster.agree(shard).await;
 }
 
-/// A shard's clock that stands for most of the time where it is led: the node's own clocks are good, but another replica may do
-/// better.
+/// A leader whose shard clock stalls most of the time transfers the shard, although its node is healthy.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shard_whose_clock_stands_too_much_goes_elsewhere() {
     let mut cluster = Cluster::new(SHARDS, RaftOptions::default());
-    // Between two beats it may run for a fifth of the time.
+    // The clock can run for only a fifth of each interval between tick entries.
     let stands = clock::Options {
         hold_ms: 20,
         strain_ms: 1_000,
@@ -198,7 +198,7 @@ async fn a_shard_whose_clock_stands_too_much_goes_elsewhere() {
     };
     cluster.clocks.insert(ODD, stands);
     cluster.start_all().await;
-    // Only this can take a leadership away from where it is at home.
+    // Pick a shard that prefers this node, so that nothing but the stalls can move its leadership.
     let map = cluster.map();
     let mut shards = (1..=SHARDS).map(ShardId);
     let shard = shards.find(|shard| map.preferred_leader(*shard) == Some(NodeId(ODD)));
@@ -215,13 +215,14 @@ async fn a_shard_whose_clock_stands_too_much_goes_elsewhere() {
     cluster.agree(shard).await;
 }
 
-/// An auction that this shard has.
+/// An auction id that maps to `shard`.
 fn name_in(shard: ShardId) -> String {
     let mut names = (0..1_000).map(|k| format!("lamp-{k}"));
     names.find(|name| placement::shard_of(name, SHARDS) == shard).unwrap()
 }
 
-/// The leader's wall clock is an hour ahead: nothing starts early, nothing starts late, and the node knows and gives way.
+/// The leader's wall clock is an hour ahead. The auction still starts by cluster time, and the node detects its error
+/// and gives up leadership.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_scheduled_start_goes_by_the_clocks_of_most() {
     let crystal = Crystal::new();

@@ -1,4 +1,5 @@
-//! The proposer's task over a log in memory, in paused time: what a sender is told, whatever becomes of the log.
+//! The proposer over an in-memory log in paused time: batching, timers, admission control, and the replies to commands
+//! when proposals fail or leadership changes.
 
 use crate::clock_support::{FakeLog, Fault, bid, definition, follows, id, leads, seller};
 use auction::{Action, Command, EventKind, FeedItem, Phase, Reason, Reply, Verdict, Wall};
@@ -11,7 +12,7 @@ use std::{
 
 const LATENCY: Duration = Duration::from_millis(3);
 
-/// Sends until told a verdict, as an edge does.
+/// Retries a command until it gets a verdict, as an edge does.
 async fn told(proposer: &ProposerHandle, command: Command) -> Verdict {
     for _ in 0..200 {
         match proposer.submit(command.clone()).await {
@@ -22,7 +23,7 @@ async fn told(proposer: &ProposerHandle, command: Command) -> Verdict {
     panic!("no verdict in 200 tries: {command:?}");
 }
 
-/// A live auction `lamp` of 10 s, over a log that commits in `LATENCY`.
+/// Starts a 10 s auction `lamp` on a log that commits in `LATENCY`.
 async fn live() -> (Arc<FakeLog>, ProposerHandle) {
     live_over(LATENCY).await
 }
@@ -30,7 +31,7 @@ async fn live() -> (Arc<FakeLog>, ProposerHandle) {
 async fn live_over(latency: Duration) -> (Arc<FakeLog>, ProposerHandle) {
     let log = FakeLog::new(latency);
     let proposer = log.proposer();
-    // The grace is over: the clock runs.
+    // Wait out the new leader's grace period, after which the clock runs.
     tokio::time::sleep(Duration::from_millis(200)).await;
     let lamp = id("lamp");
     let create = Action::Create(Box::new(definition(10_000)));
@@ -72,7 +73,7 @@ async fn a_bid_is_judged_and_the_auction_closes_by_itself() {
     assert_eq!(log.state().read().shard.clamped(), 0);
 }
 
-/// An entry costs three nodes far more than a bid in it does: what comes while one is under way is one entry, too.
+/// Group commit: an entry costs far more than a bid, so commands that arrive while one is in flight share the next.
 #[tokio::test(start_paused = true)]
 async fn what_comes_while_an_entry_is_under_way_goes_together_with_the_next() {
     let (log, proposer) = live().await;
@@ -94,7 +95,7 @@ async fn what_comes_while_an_entry_is_under_way_goes_together_with_the_next() {
         );
     }
     let entries = log.proposals.load(Ordering::Relaxed) - before;
-    // A beat may be among them.
+    // One of them may be a tick entry.
     assert!((2..=3).contains(&entries), "{entries} entries for 20 bids");
 }
 
@@ -156,13 +157,13 @@ async fn a_rejected_proposal_ends_the_office_and_the_next_turn_goes_on() {
         assert_eq!(log.state().read().shard.view(&lamp).unwrap().bids, 1);
         let office = proposer.reading().unwrap().office;
         assert_eq!((office.term, office.turn), (1, 1));
-        // The clock stood from the failure to the end of the grace.
+        // The clock stalled from the failure until the end of the grace period.
         assert!(proposer.held_total_ms() >= 150);
     }
 }
 
-/// Each office that ends where it began has counted from the same moment as the one before: the moment at which `top` was
-/// heard of. A storm that cost one office after the other was told as three times its own length.
+/// Consecutive leader epochs that end before the clock advances all measure their stall from the same `heard_top`. The
+/// outage must be counted once, not once per epoch.
 #[tokio::test(start_paused = true)]
 async fn time_is_held_once_however_many_offices_it_takes() {
     const OUTAGE: Duration = Duration::from_secs(10);
@@ -170,7 +171,7 @@ async fn time_is_held_once_however_many_offices_it_takes() {
     let lamp = id("lamp");
     *log.heard.lock() = std::time::Instant::now().checked_sub(OUTAGE);
     for (turn, amount) in (1..=4).zip(150..) {
-        // In the grace nothing but a command makes an entry: this one ends the office before the clock has moved.
+        // Only commands create entries during the grace period, so this ends the epoch before the clock advances.
         *log.fault.lock() = Some(Fault::Reject);
         let reply = proposer.submit(bid(&lamp, "ann", "b", amount)).await;
         assert!(!matches!(reply, Reply::Verdict(_)), "{reply:?}");
@@ -211,7 +212,7 @@ async fn loss_of_office_answers_everyone() {
         elsewhere > 0 && elsewhere + busy == 44,
         "{elsewhere} waited, {busy} found no room"
     );
-    // Back again, in another term: the first bid is not lost to its sender.
+    // Leading again in a later term, the replica accepts a retry of the first bid.
     *log.fault.lock() = None;
     log.lead(leads(3));
     assert_eq!(told(&proposer, bid(&lamp, "p0", "b", 200)).await.outcome, Ok(()));
@@ -289,7 +290,7 @@ async fn a_hand_over_pauses_intake_and_a_failed_one_leaves_no_silent_shard() {
     assert!(matches!(late.await, Reply::Verdict(Verdict { outcome: Ok(()), .. })));
 }
 
-/// What a sender is told of a bid that comes while nobody is in office: `then` is what becomes of the leadership after 20 ms.
+/// Submits a bid under leadership `now`, which changes to `then` after 20 ms. Returns the reply and its latency in ms.
 async fn between(now: Leadership, then: Option<Leadership>) -> (Reply, u128) {
     let log = FakeLog::new(LATENCY);
     log.lead(now);
@@ -322,8 +323,8 @@ async fn a_bid_waits_at_the_door_while_leadership_goes() {
     assert_eq!(between(nobody, None).await, (lost, 100), "not for long");
 }
 
-/// A disk short of room refuses at the door only: what was judged keeps its verdict, what calms an auction goes on, closes
-/// come, and the same ids are taken when there is room again.
+/// Low disk space only restricts admission. Retries keep their verdicts, auctions still close, and refused command ids
+/// succeed once there is space again.
 #[tokio::test(start_paused = true)]
 async fn a_full_disk_narrows_the_door() {
     let (log, proposer) = live().await;
@@ -355,7 +356,7 @@ async fn a_full_disk_narrows_the_door() {
     );
 }
 
-/// Nobody could bid on it: a scheduled start waits for room.
+/// A scheduled start waits while bids are not admitted, because no one could bid.
 #[tokio::test(start_paused = true)]
 async fn a_start_that_came_due_waits_for_room() {
     let log = FakeLog::new(LATENCY);

@@ -1,5 +1,5 @@
-//! Settled auctions between real hosts on real disks: they leave memory, and nobody can tell but by the memory. Whoever comes later
-//! gets them; what is damaged is replaced; backups have them all.
+//! Cold storage on real hosts. Finished auctions are evicted from memory with no visible effect. They reach lagging
+//! replicas and backups, and a replica with corrupt records is replaced.
 
 use crate::common::{Cluster, PATIENCE, bid, command, definition, id, open_auction};
 use auction::{Action, AuctionId, AuctionView, Event, FeedItem, Outcome, Phase, Position, Reason, Reply, verify};
@@ -11,7 +11,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 const SHARD: ShardId = ShardId(1);
 const BIDS: u64 = 4;
 
-/// Settled auctions leave memory soon, and a log is compacted soon.
+/// Options for early eviction and log compaction.
 fn quick() -> RaftOptions {
     RaftOptions {
         cold_after: Duration::from_millis(200),
@@ -29,7 +29,7 @@ fn name(n: usize) -> AuctionId {
     id(&format!("lot-{n:03}"))
 }
 
-/// Auctions that are over, with a long description each.
+/// Runs `many` auctions to their end, each with a long description.
 async fn finish(cluster: &Cluster, from: usize, many: usize) {
     for n in from..from + many {
         let mut definition = definition(3_600_000);
@@ -64,7 +64,7 @@ async fn paged_out(cluster: &Cluster, nodes: &[u64], many: u64) {
         .await;
 }
 
-/// What an auction is, wherever one looks.
+/// Reads an auction and its events, and verifies their hash chain.
 async fn look(host: &Host, auction: &AuctionId) -> (AuctionView, Vec<Arc<Event>>) {
     let view = host.read(SHARD, auction, Fresh::AtLeast(0)).await.unwrap();
     let events = host.events(SHARD, auction, 0, usize::MAX).await.unwrap();
@@ -83,7 +83,7 @@ async fn all(host: &Host, many: usize) -> Known {
     known
 }
 
-/// Everything of the auctions is as it was, on every node.
+/// Asserts that every node returns and lists the same auctions as before.
 async fn unchanged(cluster: &Cluster, known: &Known) {
     for (node, running) in &cluster.running {
         assert_eq!(&all(&running.host, known.len()).await, known, "node {node}");
@@ -101,7 +101,7 @@ async fn unchanged(cluster: &Cluster, known: &Known) {
     }
 }
 
-/// Commands about what is settled get the first verdict, or are refused for good.
+/// Asserts that a cold auction still deduplicates retries and rejects new commands.
 async fn answers(cluster: &Cluster, auction: &AuctionId) {
     let first = bid(cluster, SHARD, auction, BIDS).await;
     assert_eq!(
@@ -175,7 +175,7 @@ async fn what_has_left_memory_is_as_it_was_over_restarts_and_leaders() {
         );
     }
     cluster.agree(SHARD).await;
-    // Each dies once, the leader too, and comes back from a snapshot and what comes after it in the log.
+    // Crash each node in turn, including the leader. It recovers from its snapshot and the log after it.
     for node in 1..=3 {
         cluster.crash(node).await;
         assert_eq!(bid(&cluster, SHARD, &live, node).await.outcome, Ok(()));
@@ -197,7 +197,7 @@ async fn a_snapshot_does_not_grow_with_history_and_who_comes_later_gets_it_all()
     for round in 0..3 {
         finish(&cluster, round * 40, 40).await;
         paged_out(&cluster, &[1, 2], 40 * (round as u64 + 1)).await;
-        // What comes after the page-out makes the next snapshot.
+        // Keep writing until a snapshot is taken after the eviction.
         let before = [1, 2].map(|node| snapshot_index(&cluster, node));
         let mut n = 0;
         while [1, 2].map(|node| snapshot_index(&cluster, node)) <= before.map(|index| index + 1) {
@@ -207,7 +207,7 @@ async fn a_snapshot_does_not_grow_with_history_and_who_comes_later_gets_it_all()
             let action = if round + n == 0 {
                 Action::Create(Box::new(definition))
             } else {
-                // Where it was judged it is known; others may be a moment behind.
+                // Read from the leader, because followers may lag.
                 let version = host(&cluster, cluster.leader_of(SHARD).unwrap())
                     .read(SHARD, &draft, Fresh::AtLeast(0))
                     .await
@@ -226,7 +226,7 @@ async fn a_snapshot_does_not_grow_with_history_and_who_comes_later_gets_it_all()
         edits += n;
         sizes.push(snapshot_bytes(&cluster, 1));
     }
-    // The draft's remembered ids are no history: a quick machine makes hundreds of them.
+    // Allow for the draft's idempotency records, of which a fast machine creates hundreds.
     let most = sizes[0] + 40_000 + 100 * edits as u64;
     assert!(sizes[2] < 40 * 3_000 && sizes[2] < most, "{sizes:?}, {edits} edits");
     let known = all(host(&cluster, 1), 120).await;
@@ -239,7 +239,7 @@ async fn a_snapshot_does_not_grow_with_history_and_who_comes_later_gets_it_all()
     );
     paged_out(&cluster, &[1, 2, 3], 120).await;
     unchanged(&cluster, &known).await;
-    // It can give them on, too.
+    // The records stay intact when the other nodes restart and node 3 may lead.
     for node in [1, 2] {
         cluster.crash(node).await;
         cluster.start(node).await;
@@ -256,7 +256,7 @@ fn snapshot_index(cluster: &Cluster, node: u64) -> u64 {
         .map_or(0, |group| group.snapshot)
 }
 
-/// A transfer is cut in the middle of the records: another sender goes on from the one that is missing.
+/// The sender crashes while transferring cold records. The next leader resumes from the first missing record.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sender_that_dies_among_the_records_is_followed_by_another() {
     let slow = RaftOptions {
@@ -297,8 +297,8 @@ async fn a_sender_that_dies_among_the_records_is_followed_by_another() {
     unchanged(&cluster, &known).await;
 }
 
-/// Bits rot in the records of one replica: what is damaged is never served, and once that was seen the replica is replaced at its
-/// next start.
+/// Bit rot in one replica's cold records. Corrupt data is never served, and once detected, the replica is replaced at
+/// its next start.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_whose_records_are_damaged_is_replaced_under_a_fresh_id() {
     let mut cluster = Cluster::new(1, quick());
@@ -311,7 +311,7 @@ async fn a_replica_whose_records_are_damaged_is_replaced_under_a_fresh_id() {
         .until("a snapshot names some", |c| snapshot_index(c, 3) > 260)
         .await;
     let known = all(host(&cluster, 1), 60).await;
-    // While it runs: the middle of a record.
+    // Flip a bit in the middle of a record while the node runs.
     let path = records(&cluster, 3, "cold").unwrap();
     let mut bytes = std::fs::read(&path).unwrap();
     bytes[16 + 2_000] ^= 1;
@@ -349,7 +349,7 @@ async fn a_replica_whose_records_are_damaged_is_replaced_under_a_fresh_id() {
         "shard-0001-{:x}.cold",
         cluster.map().seat_on(SHARD, NodeId(3)).unwrap().0
     );
-    // With the next snapshot that names them, be it a leader's or its own.
+    // The old file goes with the next snapshot that refers to the records, whether received or local.
     let newer = |c: &Cluster| records(c, 3, "cold").is_some_and(|path| path.ends_with(&own));
     cluster.until("nothing of the old one is left", newer).await;
 }
@@ -366,7 +366,7 @@ async fn backups_and_survivors_have_them_all() {
     let leader = cluster.leader_of(SHARD).unwrap();
     let (proven, image) = loop {
         let (proven, image) = host(&cluster, leader).image(SHARD).await.unwrap();
-        // A live auction's shard beats: both must be of the same entry.
+        // Tick entries keep advancing the log, so retry until the backup and the digest have the same index.
         let (index, digest) = host(&cluster, leader).digest(SHARD).unwrap();
         if index == proven.index {
             assert_eq!(proven.digest, digest);
@@ -374,7 +374,7 @@ async fn backups_and_survivors_have_them_all() {
         }
     };
     assert_eq!((proven.auctions, proven.events), (31, 30 * (BIDS + 2) + 2));
-    // A restore.
+    // Restore from the backup.
     assert_eq!(bid(&cluster, SHARD, &live, 2).await.outcome, Ok(()));
     let one = host(&cluster, 1).clone();
     let founded = one
@@ -386,7 +386,7 @@ async fn backups_and_survivors_have_them_all() {
     paged_out(&cluster, &[1, 2, 3], 30).await;
     unchanged(&cluster, &known).await;
     answers(&cluster, &name(4)).await;
-    // What one of them has when the others are gone.
+    // Unsafe recovery from a single survivor.
     for node in [2, 3] {
         cluster.crash(node).await;
     }
@@ -409,7 +409,8 @@ async fn backups_and_survivors_have_them_all() {
     assert_eq!(view.phase, Phase::Closed(Outcome::Cancelled));
 }
 
-/// The last that has an acknowledged bid is shut, as it can't read all that is over: its log counts where a shard is founded anew.
+/// The only survivor with an acknowledged bid is closed because of a corrupt cold record. Unsafe recovery must still
+/// compare its log, and refuse a survivor with a shorter one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shut_replica_with_the_longer_log_is_not_passed_over() {
     let (shut, open, gone) = (1, 2, 3);

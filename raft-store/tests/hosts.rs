@@ -1,12 +1,12 @@
-//! Three hosts, one process, real files and sockets: what a cluster must still know after losing its leader, its
-//! processes, or most of its log.
+//! Basic replication on real hosts: failover, restarts, catch-up by snapshot, read consistency and loss of the meta
+//! shard.
 
 use crate::common::{Cluster, ask, bid, command, open_auction};
 use auction::Action;
 use placement::{Change, ShardId};
 use raft_store::{Fresh, RaftOptions, ReadError, SteerError};
 
-/// A bid is accepted, the leader dies, another leads, the bid is there, and the dead one comes back to the same state.
+/// An accepted bid survives the leader's crash, and the old leader converges to the same state after a restart.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bid_outlives_its_leader() {
     let mut cluster = Cluster::three(2).await;
@@ -14,7 +14,7 @@ async fn a_bid_outlives_its_leader() {
     assert_eq!(bid(&cluster, shard, &auction, 0).await.outcome, Ok(()));
     let first = cluster.leader_of(shard).unwrap();
     cluster.crash(first).await;
-    // The same id again: the first verdict, from whoever leads now.
+    // A retry gets the original verdict from the new leader.
     let again = bid(&cluster, shard, &auction, 0).await;
     assert_eq!((again.outcome, again.dup), (Ok(()), true));
     assert_eq!(bid(&cluster, shard, &auction, 1).await.outcome, Ok(()));
@@ -27,7 +27,7 @@ async fn a_bid_outlives_its_leader() {
     cluster.agree(ShardId::META).await;
 }
 
-/// All processes die at once and come back: every acknowledged bid is there.
+/// Every acknowledged bid survives a crash of all nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restart_from_disk_keeps_everything() {
     let mut cluster = Cluster::three(2).await;
@@ -50,7 +50,7 @@ async fn a_restart_from_disk_keeps_everything() {
     );
 }
 
-/// A follower that was away for longer than the log is kept gets a snapshot, and ends in the same state.
+/// A follower that is behind the purged log receives a snapshot and converges.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_lags_behind_the_log_gets_a_snapshot() {
     let raft = RaftOptions {
@@ -89,25 +89,24 @@ async fn a_replica_that_lags_behind_the_log_gets_a_snapshot() {
         .find(|g| g.shard == shard)
         .unwrap();
     assert!(there.snapshot > known, "it came by a snapshot: {there:?}");
-    // The snapshot is a start for the next life, too.
+    // The installed snapshot also survives a restart.
     cluster.crash(away).await;
     cluster.start(away).await;
     assert_eq!(bid(&cluster, shard, &auction, 200).await.outcome, Ok(()));
     cluster.agree(shard).await;
 }
 
-/// Linear reads are the leader's; others wait for the version that was asked for, or say that they are behind.
+/// Only the leader serves linearizable reads. Any replica serves an `AtLeast` read, or reports that it is behind.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_are_as_fresh_as_asked() {
     let cluster = Cluster::three(1).await;
     let (shard, auction) = open_auction(&cluster, "chair", 3_600_000).await;
     let seq = bid(&cluster, shard, &auction, 3).await.seq;
     let leader = cluster.leader_of(shard).unwrap();
-    // On a busy machine the clock may hold, and a declared hold is a version of its own: at least `seq`, then.
+    // On a busy machine a clock stall may add an event, so the version is at least `seq`.
     for (node, running) in &cluster.running {
         let linear = running.host.read(shard, &auction, Fresh::Linear).await;
         match (*node == leader, linear) {
-            // A busy machine may have held the clock meanwhile, which is an event too.
             (true, Ok(view)) => assert_eq!((view.seq >= seq, view.price), (true, 1_300)),
             (false, Err(ReadError::NotLeader { hint })) => assert_eq!(hint.map(|n| n.0), Some(leader)),
             (_, other) => panic!("node {node}, leader {leader}: {other:?}"),
@@ -124,7 +123,7 @@ async fn reads_are_as_fresh_as_asked() {
     }
 }
 
-/// A node that is shut down gives its leaderships away first.
+/// A graceful shutdown transfers the node's leaderships first.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shutdown_hands_over() {
     let mut cluster = Cluster::three(3).await;
@@ -136,7 +135,7 @@ async fn a_shutdown_hands_over() {
     assert_eq!(bid(&cluster, shard, &auction, 1).await.outcome, Ok(()));
 }
 
-/// An edge with another map is told so, and nothing is judged.
+/// A command with the wrong map epoch is refused without being executed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_epoch_is_refused() {
     let cluster = Cluster::three(1).await;
@@ -152,7 +151,7 @@ async fn another_epoch_is_refused() {
     assert_eq!(reply, auction::Reply::WrongEpoch { epoch });
 }
 
-/// Shard 0 has lost its majority, so nobody can change the map: bids go on by the one that is known.
+/// When the meta shard loses its quorum the map cannot change, but bids continue under the last known map.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bids_go_on_without_the_map() {
     let mut cluster = Cluster::of(5, 2, RaftOptions::default());

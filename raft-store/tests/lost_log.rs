@@ -1,4 +1,4 @@
-//! A node whose log was deleted under it: it must not start as if its replicas had never voted.
+//! A node whose WAL was deleted must refuse to start, because its replicas have forgotten their votes.
 
 use crate::common::Cluster;
 use raft_store::{Host, OpenError, RaftOptions};

@@ -1,6 +1,8 @@
-//! Shards from outside: real hosts with logs on disk (`common`), and the proposer in virtual time (`clock_support`).
+//! Integration tests of `raft-store`: real hosts with logs on disk (`common`), and the proposer in virtual time
+//! (`clock_support`).
 //!
-//! One program for all files here, so that what they share is compiled and linked once. `cargo test -p raft-store NAME::` runs one file.
+//! All files form one test binary, so shared code is compiled and linked once. `cargo test -p raft-store NAME::` runs
+//! one file.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 

@@ -1,4 +1,4 @@
-//! Replicas that move between real hosts: under bids, while leaders die at every step, and when a node stays away.
+//! Replica moves between real hosts: under load, with a meta leader crash at each step, and after a node is lost.
 
 use crate::common::{Cluster, command, open_auction};
 use auction::{AuctionId, Reply};
@@ -17,7 +17,7 @@ fn nodes_of(cluster: &Cluster, shard: ShardId) -> BTreeSet<u64> {
     cluster.map().replicas_of(shard).iter().map(|r| r.0.0).collect()
 }
 
-/// Every goal is reached, every running node has taken in the newest map and holds what it gives, and each shard is led.
+/// Waits until no move is pending, every running node has applied the latest map, and every shard has a leader.
 async fn settled(cluster: &Cluster) {
     cluster
         .until("the map has come true", |c| {
@@ -34,7 +34,7 @@ async fn settled(cluster: &Cluster) {
         .await;
 }
 
-/// The replicas that a shard has now have applied the same log to the same state.
+/// Waits until a shard's current replicas have the same applied index and state digest.
 async fn agree(cluster: &Cluster, shard: ShardId) {
     cluster
         .until("the shard's replicas agree", |c| {
@@ -46,7 +46,8 @@ async fn agree(cluster: &Cluster, shard: ShardId) {
         .await;
 }
 
-/// Bids as an edge sends them, over every host in turn, with one id until there is a verdict; none may fail or be lost.
+/// Background bidders. Each retries a bid on every host with the same id until it gets a verdict. No bid may fail or be
+/// lost.
 struct Bidders {
     stop: Arc<AtomicBool>,
     tasks: Vec<tokio::task::JoinHandle<(AuctionId, ShardId, u64, Duration)>>,
@@ -92,7 +93,7 @@ impl Bidders {
         Bidders { stop, tasks }
     }
 
-    /// Stops bidding; every accepted bid must be in the auction, at its shard's present leader.
+    /// Stops bidding, and asserts that each shard's current leader has every accepted bid.
     async fn end(self, cluster: &Cluster) {
         self.stop.store(true, Ordering::Relaxed);
         for task in self.tasks {
@@ -110,7 +111,7 @@ impl Bidders {
     }
 }
 
-/// One auction in each shard.
+/// Starts one auction on each shard.
 async fn one_each(cluster: &Cluster) -> Vec<(ShardId, AuctionId)> {
     let mut auctions: Vec<(ShardId, AuctionId)> = Vec::new();
     for n in 0.. {
@@ -126,7 +127,7 @@ async fn one_each(cluster: &Cluster) -> Vec<(ShardId, AuctionId)> {
     auctions
 }
 
-/// A fourth node joins under bids and takes its share; drained, it gives everything back; then it goes for good.
+/// Under load, a fourth node joins and receives replicas, is drained, and is decommissioned.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_comes_and_goes_under_bids() {
     let mut cluster = Cluster::three(4).await;
@@ -165,7 +166,8 @@ async fn a_node_comes_and_goes_under_bids() {
     assert!(ids.len() >= came, "a replica id came twice: {ended:#?}");
 }
 
-/// A founder, which votes in shard 0, goes for good while it runs: it gives all away, and hears of that to the end.
+/// A running initial member, which votes in the meta shard, is decommissioned under load. It must keep receiving the
+/// map until it has no replicas left.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_founder_goes_for_good_under_bids() {
     let mut cluster = Cluster::three(4).await;
@@ -184,7 +186,7 @@ async fn a_founder_goes_for_good_under_bids() {
     bidders.end(&cluster).await;
 }
 
-/// The node that leads shard 0 dies at each step of a move; whoever leads next finishes it, under bids.
+/// The meta leader crashes at each step of a move. Its successor finishes the move, and the shard still accepts bids.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_move_outlives_meta_leaders_that_die_at_each_step() {
     let mut cluster = Cluster::new(1, RaftOptions::default());
@@ -214,7 +216,7 @@ async fn a_move_outlives_meta_leaders_that_die_at_each_step() {
             .await;
         let leader = cluster.leader_of(ShardId::META).unwrap();
         cluster.crash(leader).await;
-        // A majority of shard 0 and of the shard is left: the move ends without the dead node, or waits for it.
+        // Both shards keep a quorum, so the move either finishes without the crashed node or waits for it.
         cluster.start(leader).await;
         settled(&cluster).await;
         assert_eq!(
@@ -227,8 +229,8 @@ async fn a_move_outlives_meta_leaders_that_die_at_each_step() {
     }
 }
 
-/// Whoever led shard 0 when it was cut off believes so still, with the map of then. It sees the members of now, by which
-/// all that came meanwhile are strangers: it may send none of them away.
+/// A partitioned meta leader does not know that it was deposed, and its reconciler keeps running on a stale map. It
+/// must not remove the members that were added since.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_mover_that_was_deposed_unheard_undoes_nothing() {
     let mut cluster = Cluster::new(2, RaftOptions::default());
@@ -237,7 +239,7 @@ async fn a_mover_that_was_deposed_unheard_undoes_nothing() {
     settled(&cluster).await;
     let old = cluster.leader_of(ShardId::META).unwrap();
     cluster.between.cut.store(old, Ordering::Relaxed);
-    // What stands between them ends with the others' lives; nothing new comes about.
+    // Restart the others to close the open streams. The partition blocks new ones.
     let others: Vec<u64> = (1..=3).filter(|id| *id != old).collect();
     for id in &others {
         cluster.crash(*id).await;
@@ -264,7 +266,7 @@ async fn a_mover_that_was_deposed_unheard_undoes_nothing() {
             quiet && map.shards_on(NodeId(4)).next().is_some()
         })
         .await;
-    // Each look asks two others. Whom it sends away is let in again in a moment: so members are looked at all the while.
+    // Each reconciler pass queries two nodes. A removed member would soon be re-added, so check on every poll.
     let asked = |c: &Cluster| c.between.asked.load(Ordering::Relaxed);
     let before = asked(&cluster);
     cluster
@@ -286,7 +288,7 @@ async fn a_mover_that_was_deposed_unheard_undoes_nothing() {
     }
 }
 
-/// Each group's members are those that the map names, by the word of whoever leads it; `old` isn't asked.
+/// Asserts that each group's membership matches the map, according to every leader other than `old`.
 fn members_as_placed(cluster: &Cluster, old: u64) {
     let map = cluster.map();
     for shard in (0..=map.shards).map(ShardId) {
@@ -303,7 +305,7 @@ fn members_as_placed(cluster: &Cluster, old: u64) {
     }
 }
 
-/// A node that stays away is lost after its grace, and its replicas are replaced; it comes back empty-handed.
+/// A node that stays down past the grace period is declared lost, and its replicas are rebuilt elsewhere.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_node_is_replaced_after_its_grace() {
     let mut cluster = Cluster::new(3, RaftOptions::default());
@@ -325,7 +327,7 @@ async fn a_dead_node_is_replaced_after_its_grace() {
         assert_eq!(crate::common::bid(&cluster, *shard, auction, 7).await.outcome, Ok(()));
         assert_eq!(nodes_of(&cluster, *shard).len(), 3);
     }
-    // It knows nothing of all that: it must throw away what it has before anybody counts on it.
+    // The node restarts with stale replicas, which it must discard before it gets new ones.
     cluster.start(victim).await;
     cluster.steer(Change::Resume(NodeId(victim))).await;
     settled(&cluster).await;
@@ -334,7 +336,7 @@ async fn a_dead_node_is_replaced_after_its_grace() {
     }
 }
 
-/// An operator's change of an old version is refused, a dry run changes nothing, and what was asked for is written down.
+/// A change against a stale map version is refused, a dry run changes nothing, and an accepted change is audited.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn changes_are_compared_and_written_down() {
     let cluster = Cluster::three(2).await;

@@ -1,5 +1,5 @@
-//! A shard founded anew between real hosts: closed first, gone on with after whatever broke off, nothing of before taken for
-//! what comes after.
+//! Restore and unsafe recovery of a shard on real hosts. The shard is fenced first, an interrupted recovery resumes,
+//! and subscribers do not confuse the old history with the new.
 
 use crate::common::{Cluster, PATIENCE, bid, open_auction};
 use auction::{FeedItem, Position};
@@ -11,7 +11,7 @@ fn host(cluster: &Cluster, node: u64) -> Host {
     cluster.running[&node].host.clone()
 }
 
-/// What a founding does first; then, as far as anybody can tell, it dies.
+/// Simulates a recovery that stops right after fencing the shard.
 async fn only_sealed(cluster: &Cluster, shard: ShardId, node: u64) {
     cluster.seal(shard, node).await;
     closed(cluster, shard).await;
@@ -32,7 +32,7 @@ async fn what_broke_off_after_the_seal_stays_closed_over_restarts_and_is_gone_on
     let mut cluster = Cluster::three(2).await;
     let (shard, lamp) = open_auction(&cluster, "lamp", 600_000).await;
     assert_eq!(bid(&cluster, shard, &lamp, 1).await.outcome, Ok(()));
-    // Nobody guards this founding: its survivor must have what a majority has.
+    // Fencing directly skips the recovery's checks, so make sure that the survivor is up to date.
     cluster.agree(shard).await;
     only_sealed(&cluster, shard, 2).await;
     let before = cluster.map();
@@ -78,7 +78,7 @@ async fn a_reader_of_before_starts_again_from_a_snapshot() {
         let leader = cluster.leader_of(shard).unwrap();
         host(&cluster, leader).image(shard).await.unwrap()
     };
-    // In no image: its number will be another event's.
+    // This bid is not in the backup, so its sequence number is reused after the restore.
     assert_eq!(bid(&cluster, shard, &lamp, 2).await.outcome, Ok(()));
     let one = host(&cluster, 1);
     let refused = one.refound(shard, Source::Image(image.clone()), "test", None).await;

@@ -1,16 +1,16 @@
-//! A founding that dies at each of its steps, with every node: what is found afterwards is closed or founded, never in between,
-//! and the same call goes on. Of a backup and of a survivor.
+//! Crashes all nodes at each step of a restore and of an unsafe recovery. After the restart the shard is either still
+//! fenced or fully recovered, and repeating the call completes the operation.
 //!
 //! ```text
-//!   Sealed    the map says so, everywhere or not yet
-//!   Written   the state lies beside the snapshots; the log knows nothing of it
-//!   Born      the log says who the replica is; its snapshot hasn't its name yet
-//!   Adopted   it has; the map doesn't know
-//!   Founded   the map names it; nobody has led it yet
+//!   Sealed    the map records the fence; some nodes may not know yet
+//!   Written   the state is staged in the snapshot directory; the WAL has no record of it
+//!   Born      the WAL records the new replica; the staged file is not renamed yet
+//!   Adopted   the staged file is now the snapshot; the map is not updated yet
+//!   Founded   the map lists the new replica; it has no leader yet
 //! ```
 //!
-//! How a step is met and not passed: the call is a future, which goes on only when it is polled; each poll looks first whether
-//! the step is reached. `Born` ends within one poll, so it is made of `Adopted` by giving the snapshot its old name.
+//! To stop at a step, the test polls the call's future itself and checks for the step before each poll. `Born` starts
+//! and ends within one poll, so it is produced from `Adopted` by renaming the snapshot back.
 
 use crate::common::{Cluster, bid, open_auction};
 use placement::ShardId;
@@ -34,7 +34,7 @@ enum Step {
 }
 
 const STEPS: [Step; 5] = [Step::Sealed, Step::Written, Step::Born, Step::Adopted, Step::Founded];
-/// Where it is founded.
+/// The node on which the shard is recovered.
 const NODE: u64 = 2;
 
 /// Polls `call` until `reached`, and drops it there.
@@ -50,12 +50,12 @@ async fn until<F: Future>(call: F, mut reached: impl FnMut() -> bool) -> Option<
     .await
 }
 
-/// Uses up this poll's budget but for one answer. Where this thread has to wait for a core, each answer may be there before it is
-/// awaited, and one poll would go through several steps.
+/// Uses up all but one unit of tokio's cooperative budget. Otherwise, on a descheduled thread, every awaited result may
+/// already be ready, and one poll would run through several steps.
 fn leave_one_answer(cx: &mut Context<'_>) {
     while let Poll::Ready(taken) = coop::poll_proceed(cx) {
         if !coop::has_budget_remaining() {
-            // It was the last: dropped unused, it is given back.
+            // Dropping the last unit unused returns it to the budget.
             return;
         }
         taken.made_progress();
@@ -74,7 +74,7 @@ async fn answers_that_are_there_already_are_taken_one_at_a_time() {
     assert_eq!(until(call, || taken.get() == 2).await, None);
 }
 
-/// The snapshot of a shard on `NODE`, and what was planted for a replica of it.
+/// The paths on `NODE` of a shard's snapshot and of the staged snapshot for `replica`.
 fn files(cluster: &Cluster, shard: ShardId, replica: u64) -> (PathBuf, PathBuf) {
     let dir = cluster.folder(NODE).join("snapshots");
     let name = format!("shard-{:04}", shard.0);
@@ -84,7 +84,7 @@ fn files(cluster: &Cluster, shard: ShardId, replica: u64) -> (PathBuf, PathBuf) 
     )
 }
 
-/// Founds the shard up to a step.
+/// Runs the recovery up to `step` and abandons it there.
 async fn found_up_to(cluster: &Cluster, shard: ShardId, source: Source, step: Step) {
     let host = cluster.running[&NODE].host.clone();
     let before = cluster.map().replicas_of(shard).to_vec();

@@ -1,4 +1,5 @@
-//! Shards that rest, on three real hosts: what wakes them, and that a dead leader is seen although nobody beats.
+//! Quiescence of idle Raft groups on three real hosts: what wakes a group, and how a dead leader is detected without
+//! heartbeats. Also covers pre-vote, consistency checks and preferred leaders.
 
 use crate::common::{Cluster, ask, bid, command, definition, id, open_auction};
 use auction::{Action, Limits, Phase};
@@ -10,7 +11,7 @@ use std::{
 };
 use testkit::timing;
 
-/// Shards go to rest quickly here.
+/// Options under which groups quiesce quickly.
 fn options() -> RaftOptions {
     RaftOptions {
         rest_after: Duration::from_millis(300),
@@ -37,7 +38,7 @@ async fn cluster_with(shards: u32, options: RaftOptions) -> Cluster {
     cluster
 }
 
-/// Every replica of every shard, on nodes that run.
+/// Waits until every replica on the running nodes is quiesced.
 async fn all_rest(cluster: &Cluster) {
     let resting = |c: &Cluster| c.statuses().iter().all(|(_, groups)| groups.iter().all(|g| g.resting));
     cluster.until("all shards rest", resting).await;
@@ -61,14 +62,14 @@ fn term(cluster: &Cluster, shard: ShardId) -> u64 {
     replicas.map(|g| g.term).max().unwrap()
 }
 
-/// A shard of which nobody wants anything rests; a command wakes it; a live auction keeps it, and only it, awake.
+/// An idle shard quiesces and a command wakes it. A live auction keeps only its own shard awake.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_live_auction_keeps_its_shard_awake_and_no_other() {
     let cluster = cluster(3).await;
     all_rest(&cluster).await;
     let (shard, auction) = open_auction(&cluster, "lamp", 3_600_000).await;
     assert_eq!(bid(&cluster, shard, &auction, 0).await.outcome, Ok(()));
-    // The others go to rest again, if the commands' way touched them at all; long after that the shard is awake still.
+    // The other shards quiesce again if a command woke them, while this one stays awake.
     for n in 1..20 {
         let others = |c: &Cluster| (0..=3).map(ShardId).filter(|s| *s != shard).all(|s| rests(c, s));
         cluster.until("the others rest", others).await;
@@ -81,7 +82,7 @@ async fn a_live_auction_keeps_its_shard_awake_and_no_other() {
     cluster.agree(shard).await;
 }
 
-/// Connections between the nodes of a cluster, each seen from the end that was dialled.
+/// Counts the TCP connections between the nodes, by their accepting ends.
 fn connections(cluster: &Cluster) -> usize {
     let ports: Vec<String> = cluster
         .founders
@@ -100,7 +101,7 @@ fn connections(cluster: &Cluster) -> usize {
         .count()
 }
 
-/// Where all rests, the connections for the log go; the next command dials again.
+/// Replication connections close when all groups are quiesced, and the next command reopens them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connections_for_the_log_rest_too() {
     let brisk = RaftOptions {
@@ -121,7 +122,7 @@ async fn connections_for_the_log_rest_too() {
         );
         assert_eq!(cluster.say(shard, end).await.outcome, Ok(()));
         all_rest(&cluster).await;
-        // Each node keeps one connection to each other for its pulses.
+        // Each node keeps one connection to each peer for node heartbeats.
         cluster.until("the log's are gone", |c| connections(c) == 6).await;
         assert!(busy > 6, "{busy} connections while the shard was awake");
         let resume = command(&auction, "seller", &format!("resume-{n}"), Action::Resume);
@@ -130,7 +131,7 @@ async fn connections_for_the_log_rest_too() {
     cluster.agree(shard).await;
 }
 
-/// The leader of a shard that rests dies: nobody hears it, its node's lease tells, and another leads.
+/// A quiesced shard has no Raft heartbeats, so its leader's crash is detected through the node's lease.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_leader_of_a_shard_at_rest_is_seen() {
     let mut cluster = cluster(4).await;
@@ -140,10 +141,10 @@ async fn a_dead_leader_of_a_shard_at_rest_is_seen() {
     all_rest(&cluster).await;
     let first = cluster.leader_of(shard).unwrap();
     cluster.crash(first).await;
-    // Nothing is asked of it: it finds a new leader by itself.
+    // The election needs no command to trigger it.
     cluster.until("another leads", |c| c.leader_of(shard).is_some()).await;
     assert_ne!(cluster.leader_of(shard), Some(first));
-    // With a node away the shards rest all the same: of the replicas that are there.
+    // The remaining replicas quiesce even while a node is down.
     all_rest(&cluster).await;
     cluster.start(first).await;
     cluster
@@ -153,7 +154,7 @@ async fn a_dead_leader_of_a_shard_at_rest_is_seen() {
     all_rest(&cluster).await;
 }
 
-/// A command that goes to a leader elsewhere wakes the replica that it passes, and the leader, whom nobody unseats.
+/// A command routed through a follower's node wakes the follower and the leader, without an election.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shard_that_is_wanted_wakes_and_keeps_its_leader() {
     let cluster = cluster_with(2, stable_options()).await;
@@ -180,8 +181,8 @@ async fn a_shard_that_is_wanted_wakes_and_keeps_its_leader() {
     );
 }
 
-/// A leader whose process has ended is inherited from at once: with a lease of ten minutes nobody could stand otherwise.
-/// Of a live shard and of one at rest, twice over.
+/// When a leader's process exits, a successor campaigns without waiting for the lease, which is ten minutes here. The
+/// test covers both active and quiesced shards, twice.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_has_ended_is_inherited_from() {
     let patient = RaftOptions {
@@ -210,7 +211,7 @@ async fn a_leader_that_has_ended_is_inherited_from() {
     cluster.agree(shard).await;
 }
 
-/// The leader's process is gone and back before its silence is noticed: another life leads nothing, and that is seen.
+/// The leader restarts before its lease expires. Its peers see the new incarnation and know that it no longer leads.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_life_of_the_leader_is_no_leader() {
     let mut cluster = cluster(2).await;
@@ -227,7 +228,7 @@ async fn another_life_of_the_leader_is_no_leader() {
         .await;
 }
 
-/// A follower that comes back hears who leads before it stands: nobody is unseated.
+/// A restarted follower learns the leader before it would campaign, so the leader and term stay the same.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_comes_back_unseats_nobody() {
     let mut cluster = cluster_with(1, stable_options()).await;
@@ -248,9 +249,8 @@ async fn a_node_that_comes_back_unseats_nobody() {
     );
 }
 
-/// A follower of a live shard hears nobody for long, and stands for election all the while. It asks first whether it would be
-/// elected (pre-vote), so its term stays, and when it is back the leader goes on. Without asking its term runs away, as the
-/// first round shows; that one also tells how long to wait in the second.
+/// With pre-vote, a partitioned follower does not increase its term, so the leader stays when it rejoins. The first
+/// round, without pre-vote, shows that the term does increase and measures how long the second round must wait.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_was_cut_off_unseats_nobody() {
     let mut stood_after = Duration::ZERO;
@@ -289,8 +289,8 @@ async fn a_node_that_was_cut_off_unseats_nobody() {
     }
 }
 
-/// A replica whose state is another one at the same place of the log stops, and says why. Planted: one node forgets
-/// refusals at once.
+/// A replica whose state differs at the same log index stops and reports the divergence. To cause one, node 3 expires
+/// its records of rejected commands at once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_state_that_diverged_stops_its_replica() {
     let mut cluster = Cluster::new(1, options());
@@ -301,10 +301,10 @@ async fn a_state_that_diverged_stops_its_replica() {
     cluster.odd = Some((3, forgetful));
     cluster.start_all().await;
     let (shard, auction) = open_auction(&cluster, "lamp", 3_600_000).await;
-    // What isn't paused can't be resumed, which the log says; the others remember it.
+    // Resuming a live auction is rejected through the log, and the other replicas keep that record.
     let resume = command(&auction, "seller", "resume", Action::Resume);
     assert!(cluster.say(shard, resume).await.outcome.is_err());
-    // Bids move the clock on, and one node forgets.
+    // Bids advance the clock, which expires the record on node 3.
     let digests = |c: &Cluster| -> Vec<_> { c.running.values().map(|r| r.host.digest(shard)).collect() };
     let mut differ = false;
     for n in 0..2_000 {
@@ -312,7 +312,7 @@ async fn a_state_that_diverged_stops_its_replica() {
             break;
         }
         assert_eq!(bid(&cluster, shard, &auction, n).await.outcome, Ok(()));
-        // Followers hear of a commit a moment after the bidder.
+        // Followers learn of a commit slightly after the bidder.
         let at_one_place = |c: &Cluster| {
             let digests = digests(c);
             let applied: Vec<_> = digests.iter().map(|d| d.map(|d| d.0)).collect();
@@ -330,7 +330,7 @@ async fn a_state_that_diverged_stops_its_replica() {
             .outcome,
         Ok(())
     );
-    // Going to rest, they compare. Whoever asks, the others find the difference.
+    // Replicas compare digests before they quiesce, so one of them detects the difference.
     let failed = cluster.running.values().map(|running| Box::pin(running.host.failed()));
     let (why, ..) = tokio::time::timeout(crate::common::PATIENCE, futures_util::future::select_all(failed))
         .await
@@ -338,7 +338,7 @@ async fn a_state_that_diverged_stops_its_replica() {
     assert!(why.contains("diverged") && why.contains("shard 1"), "{why}");
 }
 
-/// A leadership goes back to the node that should have it, when that node is back and nothing is to do.
+/// Leadership returns to the preferred node once that node is back and the shard is idle.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_goes_home() {
     let mut cluster = Cluster::new(
@@ -370,7 +370,7 @@ async fn a_leader_goes_home() {
     assert_eq!(cluster.leader_of(shard), Some(home));
 }
 
-/// A scheduled start wakes its shard in time, though the leader that took the schedule is dead.
+/// A scheduled start wakes its shard, even after the leader that accepted the schedule has crashed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_scheduled_start_wakes_its_shard() {
     let mut cluster = cluster(1).await;
@@ -407,8 +407,8 @@ async fn a_scheduled_start_wakes_its_shard() {
     assert!(!rests(&cluster, shard));
 }
 
-/// Who has named the next leader takes nothing any more, and speaks no heartbeat that would wake who rests. When that next
-/// one is cut off at this very moment, another is named: the shard doesn't stand still until somebody restarts a node.
+/// During a leadership transfer the leader accepts no commands and sends no heartbeats. If the target is partitioned at
+/// that moment, the leader must pick another, or the shard would be stuck until a restart.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hand_over_to_whoever_is_cut_off_leaves_no_mute_leader() {
     let cluster = cluster(1).await;
@@ -419,7 +419,7 @@ async fn a_hand_over_to_whoever_is_cut_off_leaves_no_mute_leader() {
         cluster.between.cut.store(heir, Ordering::Relaxed);
         let host = &cluster.running[&old].host;
         let before = term(&cluster, led);
-        // Refused, or done by the third node already.
+        // The transfer either fails or has already gone to the third node.
         let _ = host.hand_over(led, NodeId(old), Some(NodeId(heir))).await;
         if led == ShardId::META {
             host.steer(ask(Change::Pause)).await.unwrap();

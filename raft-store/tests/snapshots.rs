@@ -1,5 +1,5 @@
-//! Replicas that are too far behind for the log: snapshots between real hosts, cut off by dying senders and receivers; and
-//! a replica whose log is damaged, replaced where it is.
+//! Log compaction and snapshot transfer between real hosts, with crashes of the sender or the receiver. Also covers the
+//! replacement of a replica whose log is corrupt.
 
 use crate::common::{Cluster, command, definition, id};
 use auction::Action;
@@ -11,7 +11,7 @@ use std::{path::PathBuf, time::Duration};
 const SHARD: ShardId = ShardId(1);
 const DRAFTS: usize = 250;
 
-/// A log is compacted soon, and nothing of it is kept for who lags.
+/// Options that compact early and retain no log for lagging replicas.
 fn compact() -> RaftOptions {
     RaftOptions {
         snapshot_bytes: 128 * 1024,
@@ -20,7 +20,7 @@ fn compact() -> RaftOptions {
     }
 }
 
-/// Drafts with long descriptions: state that a snapshot carries.
+/// Grows the state by creating drafts with long descriptions.
 async fn fill(cluster: &Cluster, from: usize, drafts: usize) {
     let made = stream::iter(from..from + drafts).map(|n| async move {
         let mut definition = definition(60_000);
@@ -41,7 +41,7 @@ fn group(cluster: &Cluster, node: u64, shard: ShardId) -> Option<GroupStatus> {
     status.into_iter().find(|group| group.shard == shard)
 }
 
-/// Bytes of a snapshot that are on their way into a node.
+/// The size of a node's partially received snapshot, if there is one.
 fn arriving(cluster: &Cluster, node: u64) -> Option<u64> {
     let folder = cluster.folder(node).join("snapshots");
     let mut files = std::fs::read_dir(folder).ok()?.flatten();
@@ -49,11 +49,12 @@ fn arriving(cluster: &Cluster, node: u64) -> Option<u64> {
     Some(part.metadata().ok()?.len())
 }
 
-/// Two nodes with a log that begins behind node 3's end (which is told), and about a megabyte of state.
+/// Stops node 3, writes about 1 MB of state, and waits until the others have purged their logs past its last index.
+/// Returns the cluster and that index.
 async fn left_behind(raft: RaftOptions) -> (Cluster, u64) {
     let mut cluster = Cluster::new(1, raft);
     cluster.start_all().await;
-    // Its stop may leave it an entry or two more: a new leader's first.
+    // The shutdown may append an entry or two, such as a new leader's no-op.
     let end = group(&cluster, 3, SHARD).unwrap().last_log + 2;
     cluster.stop(3).await;
     fill(&cluster, 0, DRAFTS).await;
@@ -96,7 +97,7 @@ async fn a_log_is_compacted_by_age() {
         .await;
 }
 
-/// So slow that a transfer is surely cut in its middle: a piece a second, of about four.
+/// Throttles a transfer to about four chunks at one per second, so that a test can interrupt it.
 fn slow() -> RaftOptions {
     RaftOptions {
         snapshot_bytes_per_s: 256 * 1024,
@@ -130,7 +131,7 @@ async fn a_receiver_that_dies_in_the_middle_goes_on_where_it_was() {
     cluster.crash(3).await;
     let before = arriving(&cluster, 3).unwrap();
     cluster.start(3).await;
-    // It only ever grows, until it has the snapshot's own name.
+    // The partial file must only grow until it is renamed to the snapshot.
     let mut seen = before;
     cluster
         .until("the rest is there", |c| match arriving(c, 3) {
@@ -156,8 +157,8 @@ fn segments(cluster: &Cluster, node: u64) -> Vec<PathBuf> {
     paths
 }
 
-/// A bit of an entry of one shard rots while its node is down. The node starts, its other replicas go on, and this one is
-/// replaced where it is, under an id that was never used.
+/// A bit flips in one shard's log entry while the node is down. The node starts with its other replicas, and this one
+/// is rebuilt in place under a new replica id.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_whose_log_is_damaged_is_replaced_under_a_fresh_id() {
     let mut cluster = Cluster::three(2).await;
@@ -199,7 +200,7 @@ async fn a_replica_whose_log_is_damaged_is_replaced_under_a_fresh_id() {
     cluster.agree(shard).await;
     let view = cluster.running[&3].host.list(shard).unwrap();
     assert_eq!(view.iter().find(|view| view.id == auction).unwrap().bids, 11);
-    // Who was hurt once isn't hurt for ever.
+    // The corruption is not reported again after another restart.
     cluster.crash(3).await;
     cluster.start(3).await;
     cluster.agree(shard).await;

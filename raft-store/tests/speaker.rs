@@ -1,4 +1,4 @@
-//! A node speaks for its own replicas only: what comes in another's name is refused, whatever it says.
+//! Raft RPCs are tied to the peer's mTLS identity: a message sent for another node or its replicas is refused.
 
 use crate::common::Cluster;
 use placement::{NodeId, ShardId};
@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::service::interceptor::InterceptedService;
 
-/// Node 1's service, as it sounds to callers whose certificate says `speaker`.
+/// A client of node 1's Raft service whose requests carry the peer identity `speaker`.
 async fn heard_as(cluster: &Cluster, speaker: u64) -> RaftClient<tonic::transport::Channel> {
     let service = cluster.running[&1].host.raft_service();
     let tagged = InterceptedService::new(service, move |mut request: tonic::Request<()>| {
@@ -30,7 +30,7 @@ async fn a_node_speaks_for_its_own_replicas_only() {
     let map = cluster.running[&1].host.map().borrow().clone();
     let shard = ShardId(1);
     let replica = |node: u64| map.replica_on(shard, NodeId(node)).unwrap().0;
-    // A vote of long ago: it is answered, and changes nothing.
+    // A pre-vote for term 0 gets a response and changes nothing.
     let vote = |of: u64| Request {
         call: 1,
         group: shard.0,

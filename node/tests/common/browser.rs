@@ -1,10 +1,10 @@
-//! A browser, as far as signing in matters: cookies and addresses. And what its page asks of a node.
+//! A minimal browser (cookies and redirects) for the sign-in flow, and the API calls that the web app makes.
 
 use reqwest::{Client, Response, redirect::Policy};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// One that has its own cookies, and goes where it is sent only when told to.
+/// An HTTP client with its own cookie jar. It follows redirects only on request.
 pub(crate) struct Browser {
     client: Client,
     pub(crate) cookies: BTreeMap<String, String>,
@@ -18,7 +18,7 @@ impl Browser {
         }
     }
 
-    /// One step: the answer, and where it sends us.
+    /// Sends one GET. Returns the response and its redirect target.
     pub(crate) async fn step(&mut self, url: &str) -> (Response, Option<String>) {
         let cookies: Vec<String> = self
             .cookies
@@ -49,7 +49,7 @@ impl Browser {
         (response, to)
     }
 
-    /// Follows from `url` until an address fulfils `until`.
+    /// Follows redirects from `url` and returns the first URL that satisfies `until`.
     pub(crate) async fn follow(&mut self, url: &str, until: impl Fn(&str) -> bool) -> String {
         let mut url = url.to_owned();
         for _ in 0..16 {
@@ -66,26 +66,26 @@ impl Browser {
         panic!("sent round and round: {url}")
     }
 
-    /// Signs somebody in at a node: the address that the page gets.
+    /// Signs `who` in through `node` and returns the final redirect URL.
     pub(crate) async fn arrive(&mut self, node: &str, who: &str) -> String {
         let url = format!("{node}/auth/oidc?back=/a/lamp&login_hint={who}");
         self.follow(&url, |url| url.contains('#')).await
     }
 }
 
-/// The server of an address.
+/// The scheme, host and port of a URL.
 pub(crate) fn origin(url: &str) -> String {
     url.split('/').take(3).collect::<Vec<_>>().join("/")
 }
 
-/// A part of an address' query, as it is written there.
+/// The value of a query parameter, still percent-encoded.
 pub(crate) fn part<'a>(url: &'a str, name: &str) -> &'a str {
     let mut pairs = url.split(['?', '&']).filter_map(|pair| pair.split_once('='));
     let found = pairs.find(|(known, _)| *known == name);
     found.unwrap_or_else(|| panic!("no {name} in {url}")).1
 }
 
-/// The session's key in the address that the page gets.
+/// Extracts the refresh token from the URL that `Browser::arrive` returns.
 pub(crate) fn key(address: &str) -> String {
     address
         .split_once("/a/lamp#signed-in=")
@@ -94,13 +94,13 @@ pub(crate) fn key(address: &str) -> String {
         .to_owned()
 }
 
-/// (status, body)
+/// Sends an unauthenticated POST. Returns the status and body.
 pub(crate) async fn post(node: &str, path: &str, body: &Value) -> (u16, Value) {
     let request = http().post(format!("{node}{path}")).json(body);
     answer(request.send().await.unwrap()).await
 }
 
-/// (status, body) of a call by whoever has this token.
+/// Sends a request with a bearer token. Returns the status and body.
 pub(crate) async fn ask(node: &str, method: &str, path: &str, token: &Value, body: Value) -> (u16, Value) {
     let request = http().request(method.parse().unwrap(), format!("{node}{path}"));
     let request = request.bearer_auth(token.as_str().unwrap()).json(&body);
@@ -117,13 +117,13 @@ pub(crate) async fn me(node: &str, token: &Value) -> (u16, Value) {
     answer(request.send().await.unwrap()).await
 }
 
-/// Leave to have another identity proven for whoever has this token.
+/// Requests a ticket for linking another identity to the token's account.
 pub(crate) async fn ticket(node: &str, token: &Value) -> String {
     let (_, told) = ask(node, "POST", "/api/v1/me/identities/ticket", token, json!({})).await;
     told["ticket"].as_str().unwrap_or_else(|| panic!("{told:#}")).to_owned()
 }
 
-/// What a page gets that comes with such a ticket, once `who` has signed in at the provider.
+/// Signs `who` in at the provider with a link ticket, and returns the proof of that identity.
 pub(crate) async fn proof(node: &str, ticket: &str, who: &str) -> String {
     let url = format!("{node}/auth/oidc?back=/me&link={ticket}&login_hint={who}");
     let back = Browser::new().follow(&url, |url| url.contains('#')).await;
@@ -131,7 +131,7 @@ pub(crate) async fn proof(node: &str, ticket: &str, who: &str) -> String {
     proof.unwrap_or_else(|| panic!("{back}")).1.to_owned()
 }
 
-/// What an encoder is told that goes on air with this stream key.
+/// Sends a dummy WHIP offer with this stream key and returns the response body.
 pub(crate) async fn on_air(key: &Value) -> String {
     let offer = http().post(key["url"].as_str().unwrap()).body("v=0");
     let offer = offer.bearer_auth(key["token"].as_str().unwrap());

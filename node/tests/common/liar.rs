@@ -1,11 +1,11 @@
-//! Somebody between a node and a real identity provider, who hands on what both say and changes what a test wants changed.
+//! An HTTP proxy between a node and a real OpenID Connect provider that tampers with token responses.
 //!
 //! ```text
 //!   node --HTTP_PROXY--> liar --> provider        the issuer's keys: the provider's own, and the liar's
 //! ```
 //!
-//! A certified provider never says what a client must not believe. The node comes by here because its environment sends it: the issuer
-//! keeps its name, and whatever isn't lied about stays the provider's.
+//! A certified provider never issues an invalid token, so the tests forge them here. The node uses the proxy through
+//! `HTTP_PROXY`, which leaves the issuer URL unchanged. Everything else passes through.
 
 use axum::{
     Json, Router,
@@ -26,22 +26,22 @@ use serde_json::{Value, json};
 use std::{convert::Infallible, future::pending, sync::Arc};
 use tokio::net::TcpListener;
 
-/// What is wrong with a token.
+/// How a forged token is invalid.
 #[derive(Debug)]
 pub(crate) enum Forged {
-    /// It says this (JSON; `null`: it doesn't say that at all), and is signed as it should be.
+    /// Validly signed, with these claims (JSON) overridden. `null` removes a claim.
     Says(&'static str),
-    /// It was changed after it had been signed.
+    /// The claims were modified after signing.
     Changed,
-    /// Nobody signed it: `alg: none`.
+    /// No signature: `alg: none`.
     Unsigned,
-    /// It is signed by the public key, as if that were a secret that both have: `alg: HS256`.
+    /// Algorithm confusion: `alg: HS256`, with the public key as the HMAC secret.
     Shared,
-    /// Somebody else has signed it, under the right key's name.
+    /// Signed by another key under the correct key id.
     Strange,
 }
 
-/// A key that signs tokens, by its name.
+/// An Ed25519 signing key and its key id.
 pub(crate) struct Signer {
     pub(crate) seed: [u8; 32],
     pub(crate) kid: String,
@@ -51,14 +51,14 @@ fn pair(seed: &[u8; 32]) -> Ed25519KeyPair {
     Ed25519KeyPair::from_seed_unchecked(seed).unwrap()
 }
 
-/// A part of a token: its header, or its claims.
+/// Decodes one part of a JWT: 0 is the header, 1 the claims.
 pub(crate) fn read(token: &str, place: usize) -> Value {
     let part = token.split('.').nth(place).unwrap();
     serde_json::from_slice(&BASE64.decode(part).unwrap()).unwrap()
 }
 
 impl Signer {
-    /// The same token, but for what is wrong with it.
+    /// Returns a copy of `token` with the defect `wrong`.
     pub(crate) fn forge(&self, token: &str, wrong: &Forged) -> String {
         let mut claims = read(token, 1);
         if let Forged::Says(more) = wrong {
@@ -94,27 +94,27 @@ impl Signer {
     }
 }
 
-/// What is said in place of the provider's word on who somebody is.
+/// A fault injected into the response of the token endpoint.
 #[derive(Debug)]
 pub(crate) enum Lie {
-    /// Its ID token, forged.
+    /// The ID token is replaced with a forged one.
     Token(Forged),
-    /// This status, and these words.
+    /// This status and body are returned instead.
     Answer(u16, &'static str),
-    /// An answer that never ends.
+    /// The response body never ends.
     Endless,
-    /// Nothing, for ever.
+    /// No response is ever sent.
     Silence,
 }
 
-/// Cheap to clone.
+/// A handle to the proxy. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Liar {
-    /// Where it is: a node's `HTTP_PROXY`.
+    /// The value for a node's `HTTP_PROXY`.
     pub(crate) url: String,
     http: Client,
     lie: Arc<Mutex<Option<&'static Lie>>>,
-    /// What the provider really said last of who somebody is.
+    /// The provider's latest token response, unmodified.
     said: Arc<Mutex<Value>>,
 }
 
@@ -133,18 +133,18 @@ impl Liar {
         liar
     }
 
-    /// From now on this is said; `None`: the truth.
+    /// Sets the fault for all later token responses. `None` passes them through.
     pub(crate) fn says(&self, lie: Option<&'static Lie>) {
         *self.lie.lock() = lie;
     }
 
-    /// A token that the provider gave last: `id_token`, `access_token`.
+    /// The `id_token` or `access_token` that the provider issued last.
     pub(crate) fn heard(&self, token: &str) -> String {
         self.said.lock()[token].as_str().unwrap().to_owned()
     }
 }
 
-/// The liar's own key, which stands among the issuer's.
+/// The proxy's signing key, which it adds to the issuer's JWKS.
 fn own() -> Signer {
     Signer {
         seed: [7; 32],
@@ -157,7 +157,7 @@ async fn hand_on(State(liar): State<Liar>, request: Request) -> Response {
     let path = asked.uri.path().to_owned();
     let body = to_bytes(body, 1 << 20).await.unwrap();
     let handed = liar.http.request(asked.method, asked.uri.to_string());
-    // Who is gone gives no answer here either.
+    // An unreachable provider must also look unreachable through the proxy.
     let Ok(answer) = handed.headers(asked.headers).body(body).send().await else {
         return StatusCode::BAD_GATEWAY.into_response();
     };

@@ -1,5 +1,5 @@
-//! Three real `rushroom node` processes for the tests that need them: started, killed and restarted by pid, in a folder
-//! that goes with the test. They die with the test, however it ends.
+//! The test cluster: real `rushroom node` processes in a temporary directory, which tests start, kill and restart. The
+//! nodes exit with the test process, however it ends.
 
 #![allow(dead_code)]
 
@@ -19,27 +19,27 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Longest wait for anything that must happen.
+/// Timeout for any event that must happen.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Settings of nodes that must be ready all the time, and of which none dies. Beside other tests one may wait for a core for longer than
-/// the usual 300 ms: it would be taken for lost, and during an election a node isn't ready.
+/// Config for tests that kill no node and need all nodes ready throughout. Under parallel tests a node can be
+/// descheduled for longer than the default 300 ms, which causes an election and makes nodes unready.
 pub(crate) const STEADY: &str = "[raft]\nelection_max_ms = 10000";
 
 /// (id, zone, region).
 const NODES: [(u64, &str, &str); 3] = [(1, "a", "seoul"), (2, "b", "seoul"), (3, "c", "tokyo")];
 
-/// The shards of a test cluster.
+/// Number of auction shards in a test cluster.
 pub(crate) const SHARDS: u32 = 8;
 
-/// The clusters' common secret: tokens can be forged with another.
+/// The cluster secret, which tests also use to mint tokens.
 pub(crate) const SECRET: &str = "5bd1e995a1b2c3d4e5f60718293a4b5c6d7e8f90a1b2c3d4e5f60718293a4b5c";
 
 pub(crate) struct Node {
     pub(crate) id: u64,
     pub(crate) http: String,
     pub(crate) grpc: String,
-    /// Its folder.
+    /// The directory that holds the node's config, log file and data.
     pub(crate) home: PathBuf,
     pub(crate) settings: PathBuf,
     log: PathBuf,
@@ -47,7 +47,7 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Everything that it logged.
+    /// The contents of the node's log file.
     pub(crate) fn logged(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap()
     }
@@ -55,21 +55,20 @@ impl Node {
 
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Node>,
-    /// A library that is loaded before the C library, told its node's folder by `SHIM_DIR`.
+    /// A library for `LD_PRELOAD`. It receives the node's directory in `SHIM_DIR`.
     preload: Option<PathBuf>,
-    /// More of the nodes' environment.
+    /// Extra environment variables for the nodes.
     environment: Vec<(String, String)>,
     dir: tempfile::TempDir,
     ports: Ports,
 }
 
-/// An environment, to be kept.
 fn owned(environment: &[(&str, &str)]) -> Vec<(String, String)> {
     let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
     environment.iter().map(owned).collect()
 }
 
-/// Waits until a node says that it misses something, or doesn't any more; it must be ready all the time.
+/// Waits until the `/readyz` body mentions `what` (or, if `wanted` is false, no longer does). The node must stay ready.
 pub(crate) async fn misses(node: &Node, what: &str, wanted: bool) {
     let until = Instant::now() + PATIENCE;
     loop {
@@ -102,13 +101,13 @@ pub(crate) async fn wait_for_readyz(node: &Node, status: u16, text: &str) {
 }
 
 impl Cluster {
-    /// Starts three nodes with `more` settings (TOML lines, first those of `[log]`; `{id}` is the node's; lines that begin with
-    /// `media.` go where they belong) each, and waits until they are ready.
+    /// Starts three nodes and waits until they are ready. `more` is TOML appended after the `[log]` section. In it,
+    /// `{id}` expands to the node id, and lines that start with `media.` move to `[media]`.
     pub(crate) async fn start(more: &str) -> Cluster {
         Cluster::start_on(more, 4_194_304, None).await
     }
 
-    /// The same with segments of so many bytes, and with `preload` between the nodes and the system.
+    /// Like `start`, with the given WAL segment size and `LD_PRELOAD` library.
     pub(crate) async fn start_on(more: &str, segment_bytes: u64, preload: Option<PathBuf>) -> Cluster {
         let mut cluster = Cluster::founded(more, segment_bytes);
         cluster.preload = preload;
@@ -116,7 +115,7 @@ impl Cluster {
         cluster
     }
 
-    /// The same with this in the nodes' environment.
+    /// Like `start`, with extra environment variables.
     pub(crate) async fn start_with(more: &str, environment: &[(&str, &str)]) -> Cluster {
         let mut cluster = Cluster::founded(more, 4_194_304);
         cluster.environment = owned(environment);
@@ -139,7 +138,7 @@ impl Cluster {
         }
     }
 
-    /// Three nodes' settings; nothing runs yet.
+    /// Writes the config of three initial members without starting them.
     pub(crate) fn founded(more: &str, segment_bytes: u64) -> Cluster {
         let dir = tempfile::tempdir().unwrap();
         let media: String = more
@@ -194,12 +193,12 @@ impl Cluster {
         }
     }
 
-    /// Starts a node that is a cluster of its own.
+    /// Starts a single-node cluster.
     pub(crate) async fn alone(more: &str) -> Cluster {
         Cluster::alone_with(more, &[]).await
     }
 
-    /// The same with this in the node's environment.
+    /// Like `alone`, with extra environment variables.
     pub(crate) async fn alone_with(more: &str, environment: &[(&str, &str)]) -> Cluster {
         let mut cluster = Cluster {
             nodes: Vec::new(),
@@ -213,19 +212,19 @@ impl Cluster {
         cluster
     }
 
-    /// Starts one more node, which joins by the first, and waits until it is ready.
+    /// Starts a new node that joins through the first node, and waits until it is ready.
     pub(crate) async fn admit(&mut self, id: u64, zone: &str) {
         self.admit_with(id, zone, "").await;
     }
 
-    /// The same, with more settings.
+    /// Like `admit`, with extra config.
     pub(crate) async fn admit_with(&mut self, id: u64, zone: &str, more: &str) {
         let join = format!("join = '{}'", self.nodes[0].grpc);
         self.add(id, zone, &join, more);
         self.start_all().await;
     }
 
-    /// Writes the settings of one more node; `cluster`: how it comes to have one.
+    /// Writes the config of a new node. `cluster` holds the `[cluster]` lines that bootstrap or join a cluster.
     pub(crate) fn add(&mut self, id: u64, zone: &str, cluster: &str, more: &str) {
         let ports = self.ports.take(4);
         let home = self.dir.path().join(format!("node{id}"));
@@ -259,7 +258,7 @@ impl Cluster {
         });
     }
 
-    /// Replaces a part of a node's settings; they hold from its next start on.
+    /// Replaces text in a node's config file. The change takes effect at the next start.
     pub(crate) fn rewrite(&self, place: usize, part: &str, by: &str) {
         let path = &self.nodes[place].settings;
         let text = std::fs::read_to_string(path).unwrap();
@@ -267,7 +266,7 @@ impl Cluster {
         std::fs::write(path, text.replacen(part, by, 1)).unwrap();
     }
 
-    /// Gives a node that doesn't run other ports, as if it had moved to another machine.
+    /// Assigns new ports to a stopped node, as if it had moved to another machine.
     pub(crate) fn relocate(&mut self, place: usize) {
         let ports = self.ports.take(2);
         let node = &mut self.nodes[place];
@@ -296,7 +295,7 @@ impl Cluster {
             if let Some(library) = &self.preload {
                 command.env("LD_PRELOAD", library).env("SHIM_DIR", &node.home);
             }
-            // Most tests sell something, and few have a provider to sign in by.
+            // Most tests create auctions, and few run an identity provider.
             let child = command
                 .env("RUSHROOM_AUTH_GUEST_SELLERS", "true")
                 .envs(self.environment.iter().cloned())
@@ -311,7 +310,7 @@ impl Cluster {
         }
     }
 
-    /// Starts what is not running, and waits until all are ready.
+    /// Starts the stopped nodes and waits until all nodes are ready.
     pub(crate) async fn start_all(&mut self) {
         self.spawn_all();
         let http = client::tls::http().build().unwrap();
@@ -345,7 +344,7 @@ impl Cluster {
         }
     }
 
-    /// `kill -9` of these nodes, all before any is waited for.
+    /// Sends SIGKILL to all these nodes before waiting for any of them.
     pub(crate) fn kill(&mut self, places: &[usize]) {
         for place in places {
             self.nodes[*place].child.as_mut().unwrap().kill().unwrap();
@@ -355,7 +354,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until the node at `place` has ended by itself: how, and what it logged.
+    /// Waits for the node at index `place` to exit by itself. Returns its exit status and log.
     pub(crate) async fn ended(&mut self, place: usize) -> (ExitStatus, String) {
         let until = Instant::now() + PATIENCE;
         let node = &mut self.nodes[place];
@@ -369,7 +368,7 @@ impl Cluster {
         }
     }
 
-    /// A client that asks the node at `place` first.
+    /// A client that tries the node at index `place` first.
     pub(crate) fn api(&self, place: usize) -> Api {
         let nodes = self.nodes.iter().map(|n| n.http.clone()).collect();
         Api::new(ApiOptions {
@@ -380,12 +379,11 @@ impl Cluster {
         .unwrap()
     }
 
-    /// Everything that the nodes logged.
+    /// The logs of all nodes, concatenated.
     pub(crate) fn logs(&self) -> String {
         self.nodes.iter().map(Node::logged).collect()
     }
 
-    /// No node panicked so far.
     pub(crate) fn assert_no_panic(&self) {
         for node in &self.nodes {
             let log = node.logged();
@@ -404,7 +402,7 @@ fn tail(log: &std::path::Path) -> String {
 impl Drop for Cluster {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            // The logs go with the folder: show their ends first.
+            // The log files are deleted with the directory, so print their tails first.
             for node in &self.nodes {
                 eprintln!("--- node {}\n{}", node.id, tail(&node.log));
             }
@@ -416,7 +414,7 @@ impl Drop for Cluster {
     }
 }
 
-/// A seller and `n` bidders.
+/// Creates guest sessions for a seller and `n` bidders.
 pub(crate) async fn people(api: &Api, n: usize) -> (Session, Vec<Session>) {
     let seller = api.guest("seller", Role::Seller).await.unwrap();
     let mut bidders = Vec::new();
@@ -426,7 +424,7 @@ pub(crate) async fn people(api: &Api, n: usize) -> (Session, Vec<Session>) {
     (seller, bidders)
 }
 
-/// An auction that runs for `duration_ms` and is hardly cut by bids.
+/// An auction that runs for `duration_ms`, with no reserve and default rush and soft-close settings.
 pub(crate) fn auction(id: &str, duration_ms: u64) -> NewAuction {
     NewAuction {
         id: Some(id.into()),
@@ -446,17 +444,17 @@ pub(crate) fn auction(id: &str, duration_ms: u64) -> NewAuction {
     }
 }
 
-/// An accepted bid: its shard's clock read `ct` at some moment between `sent` and `got`.
+/// A clock sample from an accepted bid: the shard clock read `ct` at some instant between `sent` and `got`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stamped {
     pub(crate) sent: Instant,
     pub(crate) got: Instant,
     pub(crate) ct: u64,
-    /// The deadline after it.
+    /// The auction's deadline after the bid.
     pub(crate) ends_at: u64,
 }
 
-/// Bids, and takes down what that says of the shard's clock.
+/// Places a bid that must be accepted and returns it as a clock sample.
 pub(crate) async fn stamped(api: &Api, id: &str, amount: u64, key: &str) -> Stamped {
     let sent = Instant::now();
     let verdict = api.bid(id, amount, key).await.unwrap();
@@ -469,12 +467,12 @@ pub(crate) async fn stamped(api: &Api, id: &str, amount: u64, key: &str) -> Stam
     }
 }
 
-/// How far a clock may gain on real time before that is a jump, ms (as the checkers of `chaos` have it).
+/// The most a shard clock may gain on real time before it counts as a jump. The `chaos` checkers use the same bound.
 const GAIN_MAX_MS: f64 = 20.0;
 
-/// A shard's clock went on from where it stood, over whatever came between: it never fell below a stamp of before (the first
-/// may read the same, until then it stood), and never gained on real time, which would be bidding time taken away. Says what
-/// it certainly did.
+/// Asserts that a shard clock was continuous across the disruption `what`, and prints the measured bounds. The clock
+/// may stall, but it must not go backwards. It must not gain on real time either, because that would take bidding time
+/// away.
 pub(crate) fn went_on(what: &str, before: &[Stamped], after: &[Stamped]) {
     let ms = |from: Instant, to: Instant| to.saturating_duration_since(from).as_secs_f64() * 1e3;
     let (mut gained, mut stood) = (f64::MIN, f64::MAX);
@@ -498,14 +496,14 @@ pub(crate) fn went_on(what: &str, before: &[Stamped], after: &[Stamped]) {
     );
 }
 
-/// On air at the node at `place`.
+/// Starts a WHIP publisher on the node at index `place`.
 pub(crate) fn publish(cluster: &Cluster, place: usize, auction: &str, token: &str) -> Publisher {
     let url = format!("{}/whip/{auction}", cluster.nodes[place].http);
     let signal = HttpSignal::new(vec![url], Some(token.into())).unwrap();
     Publisher::start(PublisherOptions::default(), Arc::new(signal)).unwrap()
 }
 
-/// What the node at `place` says of an auction (`path`: behind `auctions/`), once that is as wanted.
+/// Polls `/api/v1/auctions/{path}` on the node at index `place` until the body satisfies `wanted`.
 pub(crate) async fn json_until(
     cluster: &Cluster,
     place: usize,
@@ -515,7 +513,7 @@ pub(crate) async fn json_until(
     let url = format!("{}/api/v1/auctions/{path}", cluster.nodes[place].http);
     let until = Instant::now() + PATIENCE;
     loop {
-        // A node that comes back may not answer yet.
+        // A restarting node may not be listening yet.
         let answer = match reqwest::get(&url).await {
             Ok(answer) => answer.json().await.unwrap_or_default(),
             Err(_) => serde_json::Value::Null,

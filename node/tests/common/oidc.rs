@@ -1,9 +1,9 @@
-//! A real identity provider for the tests that need one.
+//! Runs a real OpenID Connect provider for sign-in tests.
 
 use super::service::Service;
 use std::path::Path;
 
-/// The provider, and how it knows us.
+/// The provider process, with a client registered for the nodes.
 pub(crate) struct Oidc(pub(crate) Service);
 
 impl Oidc {
@@ -11,27 +11,27 @@ impl Oidc {
         Oidc(Service::start("oidc", dir, &[]))
     }
 
-    /// Its address, as its tokens name it.
+    /// The issuer URL (the `iss` claim).
     pub(crate) fn issuer(&self) -> &str {
         self.0.says("OIDC_ISSUER")
     }
 
-    /// A node's name there.
+    /// The OAuth client id of the nodes.
     pub(crate) fn client(&self) -> &str {
         self.0.says("OIDC_CLIENT_ID")
     }
 
-    /// What proves a node to it.
+    /// The OAuth client secret of the nodes.
     pub(crate) fn secret(&self) -> &str {
         self.0.says("OIDC_CLIENT_SECRET")
     }
 
-    /// Freezes it, or lets it go on: `kill -SIGNAL`.
+    /// Sends the provider a signal, such as `STOP` or `CONT`.
     pub(crate) fn signal(&self, signal: &str) {
         self.0.signal(signal);
     }
 
-    /// A node's settings to sign people in by it.
+    /// The node config that enables sign-in with this provider.
     pub(crate) fn settings(&self) -> String {
         let (issuer, client, secret) = (self.issuer(), self.client(), self.secret());
         format!("[auth]\noidc_issuer = '{issuer}'\noidc = '{client}'\noidc_secret = '{secret}'\noidc_label = 'Test'")

@@ -1,14 +1,14 @@
-//! Ports that stay a cluster's while its nodes are dead. Tests run side by side, each in a process of its own: a port that is merely free
-//! may be that of a node which is to come back.
+//! Reserves a block of ports for each test cluster. Tests run in parallel processes, so a port that is free right now
+//! may belong to a killed node that is about to restart.
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::ops::Range;
 
 const BLOCK: u16 = 100;
-/// From port 11,000 to 20,000: above them `rushroom demo` and the services take theirs, and then the kernel.
+/// Ports 11,000 to 20,000, below those of `rushroom demo`, the test services and the ephemeral range.
 const BLOCKS: Range<u16> = 110..200;
 
-/// A block of ports. It belongs to whoever listens on its first.
+/// A block of ports. The listener on its first port acts as a lock across processes.
 pub(super) struct Ports {
     _claim: TcpListener,
     left: Range<u16>,
@@ -27,7 +27,7 @@ impl Ports {
         }
     }
 
-    /// So many that no other program has, neither for TCP nor for UDP.
+    /// Takes `many` ports that are free for both TCP and UDP.
     pub(super) fn take(&mut self, many: usize) -> Vec<u16> {
         let is_free = |port: &u16| {
             let at = (Ipv4Addr::LOCALHOST, *port);

@@ -1,10 +1,10 @@
-//! A real S3 server for the tests that need one (`.ci/services/s3 install` gets it).
+//! Runs a real S3 server for tests. Install it with `.ci/services/s3 install`.
 
 use super::service::Service;
 use object_store::aws::{AmazonS3, AmazonS3Builder};
 use std::path::Path;
 
-/// An S3 server, and how it is spoken to.
+/// The server process, with its endpoint and credentials.
 pub(crate) struct S3(pub(crate) Service);
 
 impl S3 {
@@ -12,17 +12,17 @@ impl S3 {
         S3(Service::start("s3", dir, &[]))
     }
 
-    /// Where everything lies.
+    /// The name of the test bucket.
     pub(crate) fn bucket(&self) -> &str {
         self.0.says("S3_BUCKET")
     }
 
-    /// What its addresses and requests are signed with.
+    /// The secret access key, which signs requests and presigned URLs.
     pub(crate) fn secret(&self) -> &str {
         self.0.says("S3_SECRET")
     }
 
-    /// Its bucket, as somebody with the keys sees it.
+    /// A client with full access to the bucket.
     pub(crate) fn store(&self) -> AmazonS3 {
         AmazonS3Builder::new()
             .with_endpoint(self.0.says("S3_ENDPOINT"))
@@ -35,7 +35,7 @@ impl S3 {
             .unwrap()
     }
 
-    /// Freezes it, or lets it go on: `kill -SIGNAL`.
+    /// Sends the server a signal, such as `STOP` or `CONT`.
     pub(crate) fn signal(&self, signal: &str) {
         self.0.signal(signal);
     }

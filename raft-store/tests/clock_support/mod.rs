@@ -1,6 +1,7 @@
-//! A shard's log in memory, for tests of the proposer and the feed: one replica, a latency, and switches for faults.
+//! An in-memory, single-replica Raft log with commit latency and fault injection, for testing the proposer and the
+//! feed.
 //!
-//! Time is tokio's paused clock, so nothing here waits for real.
+//! The tests run on tokio's paused clock, so no real time passes.
 #![allow(dead_code)]
 
 use auction::{
@@ -30,33 +31,33 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 type Proposal = (u64, Payload, oneshot::Sender<Result<Arc<Applied>, ProposeError>>);
 
-/// What the log does with the next proposal.
+/// A fault injected into the next proposal that carries commands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Fault {
-    /// It is not logged, and the proposer is told so.
+    /// The proposal is not committed, and fails with `NotLeader`.
     Reject,
-    /// It is logged, but the proposer is told nothing certain.
+    /// The proposal is committed, but its outcome is reported as unknown.
     Forget,
-    /// It is neither logged nor answered, and nothing after it is.
+    /// This proposal and all later ones with commands hang without being committed.
     Stall,
 }
 
-/// One replica that leads as long as it is told so.
+/// A single replica whose leadership the test controls.
 pub(crate) struct FakeLog {
     state: RwLock<State>,
     leadership: watch::Sender<Leadership>,
     queue: mpsc::UnboundedSender<Proposal>,
-    /// Events, as the state machine would publish them.
+    /// The feed on which applied events are published.
     pub(crate) feed: Feed,
-    /// Used up by the next entry that carries commands.
+    /// Consumed by the next entry that carries commands.
     pub(crate) fault: Mutex<Option<Fault>>,
-    /// Proposals seen.
+    /// Number of proposals received.
     pub(crate) proposals: AtomicU64,
-    /// Unix ms, as the proposer is told.
+    /// The wall clock that the proposer reads, in Unix ms.
     pub(crate) wall: AtomicU64,
-    /// What was declared of wall time.
+    /// The wall-clock readings recorded in proposed entries.
     pub(crate) walls: Mutex<Vec<Wall>>,
-    /// When `top` was heard of; `None`: this moment.
+    /// The result of `Log::heard_top`. `None` means now.
     pub(crate) heard: Mutex<Option<Instant>>,
 }
 
@@ -125,7 +126,7 @@ impl FakeLog {
         })
     }
 
-    /// Another term, perhaps another leader.
+    /// Changes the term and the leader.
     pub(crate) fn lead(&self, leadership: Leadership) {
         self.leadership.send_replace(leadership);
     }
@@ -199,7 +200,7 @@ pub(crate) fn id(text: &str) -> Id {
     Id::parse(text).unwrap()
 }
 
-/// Terms without surprises: 10 s, increments of 1, bids don't move the end.
+/// An auction with increments of 1 and a deadline that bids do not move.
 pub(crate) fn definition(duration_ms: u64) -> Definition {
     let terms = Terms {
         currency: Currency::parse("KRW").unwrap(),
@@ -222,7 +223,6 @@ pub(crate) fn definition(duration_ms: u64) -> Definition {
     }
 }
 
-/// A command of the seller.
 pub(crate) fn seller(auction: &AuctionId, command: &str, action: Action) -> Command {
     let actor = Actor {
         id: id("sel"),
@@ -237,7 +237,6 @@ pub(crate) fn seller(auction: &AuctionId, command: &str, action: Action) -> Comm
     }
 }
 
-/// A bid.
 pub(crate) fn bid(auction: &AuctionId, who: &str, command: &str, amount: Money) -> Command {
     let actor = Actor {
         id: id(who),

@@ -1,4 +1,4 @@
-//! A cluster of real hosts in one process: real files in a temporary folder, real sockets on the loopback.
+//! A cluster of real hosts in one process, with files in a temporary directory and gRPC over loopback.
 #![allow(dead_code, unreachable_pub)]
 
 use auction::{Action, Actor, AuctionId, Command, Currency, Definition, Id, Reply, Rights, Terms, TimeRule, Verdict};
@@ -23,7 +23,7 @@ use tokio::{net::TcpListener, sync::oneshot, task::JoinHandle, time::Instant};
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Status, service::interceptor::InterceptedService};
 
-/// How long anything that must happen may take before the test fails. Never slept through.
+/// Timeout for any event that must happen.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
 pub struct Running {
@@ -39,12 +39,12 @@ impl Running {
     }
 }
 
-/// What lies between nodes: one of them may be cut off from Raft, while movers still ask and are answered.
+/// Network partition injection. One node can be cut off from Raft RPCs while the reconcilers' RPCs still get through.
 #[derive(Default)]
 pub struct Between {
-    /// The node that no Raft call reaches or comes from; 0: none. Calls that stand already go on.
+    /// The partitioned node, or 0 for none. Streams that are already open are unaffected.
     pub cut: AtomicU64,
-    /// How often that node's mover asked another node.
+    /// Number of RPCs that the partitioned node's reconciler has sent.
     pub asked: AtomicU64,
 }
 
@@ -55,7 +55,7 @@ impl Between {
     }
 }
 
-/// A node's requests bear its name.
+/// A dialer that puts the caller's node id in the user agent.
 fn named(id: u64) -> Dial {
     Dial::by(move |_, endpoint| {
         let named = endpoint.clone().user_agent(format!("node-{id}"));
@@ -74,28 +74,28 @@ pub struct Cluster {
     pub shards: u32,
     pub raft: RaftOptions,
     pub moves: Limits,
-    /// Nodes that joined later, and the replicas of shard 0 by which they did.
+    /// Nodes that joined after bootstrap, with their replica ids in the meta shard.
     pub joined: BTreeMap<u64, (Node, ReplicaId)>,
     pub running: BTreeMap<u64, Running>,
-    /// A node that remembers by other bounds than the rest, to plant a state that diverges.
+    /// A node with different state machine limits, to make its replicas diverge.
     pub odd: Option<(u64, auction::Limits)>,
-    /// Nodes whose clocks aren't the machine's.
+    /// Nodes with an injected time source.
     pub times: BTreeMap<u64, Time>,
-    /// Nodes whose shards' clocks have other bounds than the rest's.
+    /// Nodes with non-default shard clock options.
     pub clocks: BTreeMap<u64, clock::Options>,
-    /// How nodes compare their clocks.
+    /// Options of clock skew detection.
     pub compare: compare::Options,
     pub between: Arc<Between>,
     listeners: BTreeMap<u64, std::net::TcpListener>,
 }
 
 impl Cluster {
-    /// Three nodes that have not started.
+    /// Three nodes, not yet started.
     pub fn new(shards: u32, raft: RaftOptions) -> Cluster {
         Cluster::of(3, shards, raft)
     }
 
-    /// So many nodes that have not started.
+    /// The given number of nodes, not yet started.
     pub fn of(nodes: u64, shards: u32, raft: RaftOptions) -> Cluster {
         let mut listeners = BTreeMap::new();
         let founders = (1..=nodes).map(|id| {
@@ -131,7 +131,7 @@ impl Cluster {
         }
     }
 
-    /// Three nodes, started, with a map and leaders.
+    /// Starts three nodes and waits until they are ready.
     pub async fn three(shards: u32) -> Cluster {
         let mut cluster = Cluster::new(shards, RaftOptions::default());
         cluster.start_all().await;
@@ -227,13 +227,13 @@ impl Cluster {
         self.running.insert(id, Running { host, server, end });
     }
 
-    /// Lets a new node into the cluster, and starts it.
+    /// Adds a new node to the cluster and starts it.
     pub async fn join(&mut self, id: u64) {
         let any = *self.running.keys().next().unwrap();
         self.join_by(any, id).await;
     }
 
-    /// The same, asked of a certain node.
+    /// Like `join`, sending the request through the node `of`.
     pub async fn join_by(&mut self, of: u64, id: u64) {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let grpc = listener.local_addr().unwrap().to_string();
@@ -252,14 +252,14 @@ impl Cluster {
         self.start(id).await;
     }
 
-    /// Has any running node store a change.
+    /// Commits a cluster map change through any running node.
     pub async fn steer(&self, change: Change) -> Plan {
         let host = &self.running.values().next().unwrap().host;
         steer(host, change, None).await
     }
 
-    /// Closes a shard as its founding on `node` from what lives there does first, where a majority that lives would make it
-    /// refuse.
+    /// Fences a shard, as the first step of an unsafe recovery on `node` does. Unlike the recovery, this works while
+    /// the shard still has a quorum.
     pub async fn seal(&self, shard: ShardId, node: u64) {
         let change = Change::Seal {
             shard,
@@ -269,7 +269,7 @@ impl Cluster {
         steer(&self.running[&node].host, change, Some("two are gone")).await;
     }
 
-    /// Waits until a shard has all its replicas, and they agree.
+    /// Waits until a shard has three replicas again and they agree.
     pub async fn three_again(&self, shard: ShardId) {
         self.until("the shard has three replicas again", |cluster| {
             let map = cluster.map();
@@ -285,21 +285,21 @@ impl Cluster {
         maps.max_by_key(|map| map.steering.version).unwrap()
     }
 
-    /// Stops a node without handing anything over.
+    /// Stops a node without transferring its leaderships.
     pub async fn crash(&mut self, id: u64) {
         let running = self.running.remove(&id).unwrap();
         running.host.halt().await;
         running.close().await;
     }
 
-    /// Stops a node as an operator would.
+    /// Shuts a node down gracefully.
     pub async fn stop(&mut self, id: u64) {
         let running = self.running.remove(&id).unwrap();
         running.host.shutdown().await;
         running.close().await;
     }
 
-    /// Waits until something is so; it is looked at often, and given up loudly.
+    /// Polls until the condition holds. On timeout, panics with the state of the cluster.
     pub async fn until(&self, what: &str, mut so: impl FnMut(&Cluster) -> bool) {
         let deadline = Instant::now() + PATIENCE;
         while !so(self) {
@@ -328,7 +328,7 @@ impl Cluster {
         self.running.iter().find(|(_, r)| leads(r)).map(|(id, _)| *id)
     }
 
-    /// Sends a command as an edge would: to whoever leads, again and again with the same id until there is a verdict.
+    /// Submits a command as an edge would: retries on every node with the same id until there is a verdict.
     pub async fn say(&self, shard: ShardId, command: Command) -> Verdict {
         let deadline = Instant::now() + PATIENCE;
         let mut last = None;
@@ -350,7 +350,7 @@ impl Cluster {
         );
     }
 
-    /// Waits until every running replica of a shard has applied the same log, and compares states.
+    /// Waits until every running node reports the same applied index and state digest for a shard.
     pub async fn agree(&self, shard: ShardId) {
         self.until("replicas agree", |cluster| {
             let states: Vec<_> = cluster.running.values().map(|r| r.host.digest(shard)).collect();
@@ -360,7 +360,7 @@ impl Cluster {
     }
 }
 
-/// An operator's change, of whatever version the map has.
+/// An operator's change request, with no precondition on the map version.
 pub fn ask(change: Change) -> Ask {
     Ask {
         newest: raft_store::versions::NEWEST,
@@ -416,7 +416,7 @@ pub fn command(auction: &AuctionId, who: &str, command: &str, action: Action) ->
     }
 }
 
-/// Creates an auction and takes it live.
+/// Creates and starts an auction.
 pub async fn open_auction(cluster: &Cluster, auction: &str, duration_ms: u64) -> (ShardId, AuctionId) {
     let auction = id(auction);
     let shard = placement::shard_of(auction.as_str(), cluster.shards);
