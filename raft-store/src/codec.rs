@@ -1,10 +1,10 @@
-//! Domain words to wire and disk words (`proto/rushroom/log/v1`), and back.
+//! Conversions between domain types and their protobuf messages (`proto/rushroom/log/v1`), for disk and network.
 //!
-//! `to_proto` can't fail. `from_proto` trusts nothing: what comes back from a disk or a peer is checked field by field,
-//! and `BadWire` names the one that is wrong. An unknown kind of command, event or payload is an error, never skipped: a
-//! replica that can't judge an entry must stop, or it would differ from those that can.
+//! `to_proto` cannot fail. `from_proto` validates every field, and `BadWire` names the invalid one. An unknown kind of
+//! command, event or payload is an error and is never skipped: a replica that cannot apply an entry must stop, or it
+//! would diverge from those that can.
 //!
-//! Deliberately absent: openraft's types (`wire`), files (`wal`, `snapshot`), and any `derive(Serialize)` on the domain.
+//! Domain types deliberately do not derive `Serialize`. `wire` converts openraft's types.
 
 mod command;
 mod cut;
@@ -34,26 +34,26 @@ use prost::Message;
 use proto::log::v1 as pb;
 use std::sync::Arc;
 
-/// Why bytes are no value of ours.
+/// A decoding error.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum BadWire {
-    /// Not the encoding of such a message at all.
+    /// The bytes are not a valid protobuf message of this type.
     #[error("not a message: {0}")]
     Undecodable(String),
-    /// A field that must be there is not.
+    /// A required field is missing.
     #[error("{0} is missing")]
     Missing(&'static str),
-    /// A field's value is outside its range, or of a kind that this version doesn't know.
+    /// A field is out of range, or has a variant that this build does not know.
     #[error("{0} has no meaning here")]
     Invalid(&'static str),
-    /// Written by a newer build, for readers that know more.
+    /// The data needs a newer build.
     #[error("[version_newer] {what} is at version {found}; this build knows up to {known}")]
     Newer {
-        /// What is newer.
+        /// The versioned item, such as the entry format or the rules.
         what: &'static str,
-        /// Its version.
+        /// The version in the data.
         found: u32,
-        /// The newest that this build knows.
+        /// The newest version that this build supports.
         known: u32,
     },
 }
@@ -64,35 +64,35 @@ impl From<prost::DecodeError> for BadWire {
     }
 }
 
-/// A domain value that has a form on wire and disk.
+/// A domain type with a protobuf encoding.
 pub trait Wire: Sized {
-    /// That form.
+    /// The protobuf message type.
     type Proto: Message + Default;
 
-    /// The value, written.
+    /// Converts the value to its message.
     fn to_proto(&self) -> Self::Proto;
 
-    /// The value, read and checked.
+    /// Validates a message and converts it.
     ///
     /// # Errors
     /// When a field is missing, out of range, or of an unknown kind.
     fn from_proto(proto: Self::Proto) -> Result<Self, BadWire>;
 
-    /// The value as bytes.
+    /// Encodes the value.
     fn to_bytes(&self) -> Bytes {
         Bytes::from(self.to_proto().encode_to_vec())
     }
 
-    /// The value of bytes.
+    /// Decodes and validates a value.
     ///
     /// # Errors
-    /// As `from_proto`, or when the bytes are no such message.
+    /// As `from_proto`, or if the bytes are not a valid message.
     fn from_bytes(bytes: Bytes) -> Result<Self, BadWire> {
         Self::from_proto(Self::Proto::decode(bytes)?)
     }
 }
 
-/// Who asks, as messages say it that have no message for it.
+/// Decodes an actor from messages that carry its id and rights as separate fields.
 pub fn actor(who: &str, rights: u32) -> Result<Actor, BadWire> {
     Ok(Actor {
         id: id(who, "actor")?,
@@ -104,7 +104,7 @@ fn id(text: &str, field: &'static str) -> Result<Id, BadWire> {
     Id::parse(text).ok_or(BadWire::Invalid(field))
 }
 
-/// All of a list, or the first that can't be read.
+/// Converts a list of messages, stopping at the first error.
 pub(crate) fn all<T: Wire>(protos: Vec<T::Proto>) -> Result<Vec<T>, BadWire> {
     protos.into_iter().map(T::from_proto).collect()
 }
@@ -113,7 +113,7 @@ fn opt_id(text: Option<String>, field: &'static str) -> Result<Option<Id>, BadWi
     text.map(|text| id(&text, field)).transpose()
 }
 
-/// A version (absent: 1) that this build knows.
+/// Checks that this build supports version `found`. An absent version (0) means 1.
 fn known(what: &'static str, found: u32, known: u32) -> Result<u32, BadWire> {
     match found.max(1) {
         found if found <= known => Ok(found),
@@ -121,7 +121,7 @@ fn known(what: &'static str, found: u32, known: u32) -> Result<u32, BadWire> {
     }
 }
 
-/// Rules that this build knows.
+/// Checks that this build supports a rules version.
 fn rules(found: u32) -> Result<u32, BadWire> {
     known("what the rules", found, auction::RULES_VERSION)
 }
@@ -139,13 +139,13 @@ fn hash_bytes(hash: &[u8; 32]) -> Bytes {
 }
 
 impl Logged {
-    /// A payload of this node's own, encoded here and nowhere else.
+    /// Encodes a locally proposed payload in entry format 1.
     #[must_use]
     pub fn of(payload: Payload) -> Logged {
         Logged::in_format(payload, 1)
     }
 
-    /// The same in a form that every replica is known to read (see `versions`).
+    /// Encodes a payload in `format`, which every replica must support (see `versions`).
     pub(crate) fn in_format(payload: Payload, format: u32) -> Logged {
         let mut proto = payload.to_proto();
         if format >= 2 {
@@ -156,10 +156,10 @@ impl Logged {
         Logged::new(payload, bytes)
     }
 
-    /// A payload that came from a disk or a peer; its bytes are kept as they came.
+    /// Decodes a payload from the disk or a peer, and keeps its original bytes.
     ///
     /// # Errors
-    /// When they are no payload that this version knows.
+    /// If the bytes are not a payload that this build supports.
     pub fn read(bytes: Bytes) -> Result<Logged, BadWire> {
         Ok(Logged::new(Payload::from_bytes(bytes.clone())?, bytes))
     }
@@ -206,7 +206,7 @@ impl Wire for Payload {
     }
 }
 
-/// Format 2 writes when a command arrived as how long before the entry; the way back is the same.
+/// Format 2 stores a command's arrival time as an offset back from the entry's time. The function is its own inverse.
 fn reckon_back(proto: &mut pb::Payload) {
     if let Some(pb::payload::Kind::Entry(entry)) = &mut proto.kind {
         for stamped in &mut entry.commands {
@@ -334,7 +334,7 @@ fn trace_from(trace: pb::TraceContext) -> Result<TraceContext, BadWire> {
     })
 }
 
-/// A cluster map's bytes, for digests.
+/// Encodes a cluster map for the state digest.
 pub(crate) fn map_bytes(map: &ClusterMap) -> Bytes {
     map.to_bytes()
 }

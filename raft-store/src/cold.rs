@@ -1,32 +1,32 @@
-//! The cold store: settled auctions of one replica, on disk instead of in memory and in snapshots.
+//! The cold store: an append-only file of one replica's settled auctions, which keeps them out of memory and snapshots.
 //!
 //! ```text
-//!   DIR/cold/shard-0007-1f.cold    "RUSHCOLD", version; then record behind record, in order of number (see `record`)
-//!   DIR/cold/shard-0007-1f.cidx    the same head in 128 bytes; then 128 bytes for each number: where its record lies, its
-//!                                  digest, its id, and a checksum of these
+//!   DIR/cold/shard-0007-1f.cold    "RUSHCOLD", version; then the records in order of sequence number (see `record`)
+//!   DIR/cold/shard-0007-1f.cidx    the same header padded to 128 bytes; then a 128-byte index entry per record: its
+//!                                  location, digest and auction id, and a checksum of these
 //!
-//!   pager --append, sync--> files --then--> Shard::page_out      so what is out of memory is durable, always
+//!   pager --append, sync--> files --then--> Shard::page_out      an auction is durable before it leaves memory
 //!   readers, apply, transfers <--number or id, below F-- files   F = the state's `cold().count`
 //! ```
 //!
-//! **Why no database.** What is kept here is never changed: records come in one order, each once, the newest are cut off at a
-//! start, and all of it is thrown away with its replica. Two files that grow are all that takes. There is no page that is
-//! written twice, nothing to repair after a crash, a replica's damage is its own, and simulations run it byte for byte. What it costs is memory
-//! for an index by id (`ids`).
+//! **Why no database.** Records are immutable, are appended once and in order, and are deleted only with their replica.
+//! Two append-only files need no in-place updates and no repair after a crash. They confine corruption to one replica,
+//! and simulations can run them unchanged. The cost is an in-memory index by auction id (`ids`).
 //!
-//! **Never the future.** A state says by one number, F, which auctions are here: those below. What lies at F and above is not
-//! used: it was written ahead of a page-out, or came with a snapshot that isn't installed yet. After a start nobody knows what of it
-//! reached the disk. Whoever replays the log from an older snapshot writes it again, the same, and cuts it off first; a transfer that
-//! the restart broke off goes on from it (`take_up`), record by record, each checked whole.
+//! **Uncommitted tail.** The state's count F defines which records are valid. Records from F on are never read: they
+//! were written ahead of a page-out, or arrived for a snapshot that is not installed yet. After a restart they may be
+//! incomplete. A replica that replays its log from an older snapshot truncates them and writes the same records again.
+//! An interrupted snapshot transfer verifies them one by one and resumes after them (`take_up`).
 //!
-//! **Damage.** At a start every entry of the index is checked, and that the digests below F make the sum that the snapshot names; each
-//! piece of a record has a checksum that is looked at when it is read. What doesn't match is never served (`[cold_damaged]`), and
-//! the replica is condemned: at its next start it stays shut, and is replaced under a fresh id.
+//! **Corruption.** Startup verifies every index entry below F, and that their digests add up to the sum in the
+//! snapshot. Each part of a record has a checksum that is verified on read. A corrupt record is never served
+//! (`[cold_damaged]`). The replica is marked as corrupt, stays offline after its next restart and is replaced under a
+//! new id.
 //!
-//! A write that fails is taken back, and tried again later; after an fsync that failed nobody knows what the disk holds, so nothing is
-//! written any more until the next start. Auctions stay in memory then, and bids never notice.
+//! A failed write is rolled back and retried later. After a failed fsync the contents on disk are unknown, so the store
+//! is read-only until restart. Auctions then stay in memory, and bidding is unaffected.
 //!
-//! Deliberately absent: when to page out (`pager`); deleting one auction.
+//! `pager` decides when to page out. Single auctions cannot be deleted.
 
 mod above;
 mod answer;
@@ -56,26 +56,26 @@ use std::{
 
 const MAGIC: [u8; 8] = *b"RUSHCOLD";
 const VERSION: u32 = 1;
-/// Bytes of an entry of the index, and of its head.
+/// Size of an index entry, and of the index file's header.
 const ENTRY: usize = 128;
-/// Bytes before the first record.
+/// Size of the record file's header.
 pub(crate) const HEAD: u64 = 16;
-/// Entries of the index that are read at once.
+/// Index entries per read.
 const AT_ONCE: usize = 2_048;
 
-/// Where a node's settled auctions lie.
+/// A node's cold store directory.
 #[derive(Clone)]
 pub(crate) struct ColdDir {
     pub(crate) disk: AnyDisk,
     pub(crate) dir: PathBuf,
 }
 
-/// What doesn't match.
+/// Builds a corruption error.
 pub(crate) fn damaged(what: impl std::fmt::Display) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("[cold_damaged] {what}"))
 }
 
-/// Where a record lies.
+/// An index entry: a record's location, digest and auction id.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Place {
     pub(crate) id: AuctionId,
@@ -103,7 +103,7 @@ impl Place {
         out
     }
 
-    /// The auction that lies here, if the record is what this entry says; else what is wrong.
+    /// Decodes `record` and verifies it against this index entry.
     fn proves(&self, number: u64, record: &[u8]) -> Result<Settled, String> {
         let (settled, head) = record::decode(record).map_err(|error| error.to_string())?;
         if head != self.head || crc32c::crc32c(&record[..head as usize]) != self.head_crc32c {
@@ -149,15 +149,15 @@ struct Inner<F> {
     files: Option<Arc<Files<F>>>,
     /// Records written.
     count: u64,
-    /// Of these, so many are durable.
+    /// Records synced.
     durable: u64,
-    /// Bytes of the file of records.
+    /// The append offset in the record file.
     end: u64,
     ids: BTreeMap<AuctionId, u64>,
     cache: AuctionCache,
-    /// The files may go on above `count`, from before the last start, and nobody has looked.
+    /// The files may have an unverified tail beyond `count`, from before the last restart.
     above: bool,
-    /// Nothing is written any more.
+    /// The fsync error that made the store read-only.
     sick: Option<String>,
 }
 
@@ -170,9 +170,9 @@ pub(crate) struct ColdStore<D: Disk = AnyDisk> {
     records: PathBuf,
     index: PathBuf,
     inner: Mutex<Inner<D::File>>,
-    /// Held by whoever writes.
+    /// Serializes writers.
     writing: Mutex<()>,
-    /// Records that were looked for.
+    /// The number of index lookups.
     #[cfg(test)]
     pub(crate) looked: std::sync::atomic::AtomicUsize,
 }
@@ -185,25 +185,25 @@ fn own_prefix(group: u32, replica: u64) -> String {
     format!("{}{replica:x}.", prefix(group))
 }
 
-/// Whether a file is of a group's replicas, but not of this one.
+/// Returns a predicate that matches the files of the group's other replicas.
 fn is_former(group: u32, replica: u64) -> impl Fn(&str) -> bool {
     let (of, own) = (prefix(group), own_prefix(group, replica));
     move |name| name.starts_with(&of) && !name.starts_with(&own)
 }
 
-/// Deletes what lies here of a group's replicas. Durable.
+/// Durably deletes the files of all replicas of `group`.
 pub(crate) fn clear<D: Disk>(disk: &D, dir: &Path, group: u32) -> io::Result<()> {
     let of = prefix(group);
     remove(disk, dir, |name| name.starts_with(&of)).map(drop)
 }
 
-/// The same of all replicas but one.
+/// Durably deletes the files of all replicas of `group` except `but`.
 fn drop_former<D: Disk>(disk: &D, dir: &Path, group: u32, but: u64) -> io::Result<()> {
     remove(disk, dir, is_former(group, but)).map(drop)
 }
 
-/// Deletes what lies here of groups that aren't wanted; how many files that were. A crash between throwing a replica away and
-/// clearing its records leaves them, and nobody else would ever look. Durable.
+/// Durably deletes the files of groups that are not `wanted`, and returns their number. A crash between removing a
+/// replica and clearing its files would otherwise leak them.
 pub(crate) fn sweep<D: Disk>(disk: &D, dir: &Path, wanted: impl Fn(u32) -> bool) -> io::Result<usize> {
     let group = |name: &str| name.strip_prefix("shard-")?.split_once('-')?.0.parse().ok();
     remove(disk, dir, |name| group(name).is_some_and(|group| !wanted(group)))
@@ -228,7 +228,7 @@ fn remove<D: Disk>(disk: &D, dir: &Path, goes: impl Fn(&str) -> bool) -> io::Res
 
 #[cfg(test)]
 impl ColdStore {
-    /// An empty one, for tests in which nothing settles.
+    /// An empty store, for tests in which no auction settles.
     pub(crate) fn none() -> ColdStore {
         let dir = Path::new("/there/is/no/such/folder");
         ColdStore::open(AnyDisk::Os, dir, 1, 1, &Cold::default()).unwrap_or_else(|error| panic!("{error}"))
@@ -239,10 +239,10 @@ impl<D: Disk> ColdStore<D>
 where
     D::File: Sync,
 {
-    /// What lies here of a replica whose snapshot names `cold`; what lies above that isn't looked at yet. Blocks.
+    /// Opens the store of a replica whose snapshot refers to `cold`. Later records are not read yet. Blocks.
     ///
-    /// Other replicas' files of the group stay until this one has as much as it will ever be sent (`drop_former`): a replica that
-    /// comes in the place of a damaged one is empty at first, and what the old one has may be wanted (`salvage`).
+    /// The files of the group's earlier replicas stay until this one has caught up (`drop_former`). The replacement of
+    /// a corrupt replica starts empty, and unsafe recovery may still need the old records (`salvage`).
     pub(crate) fn open(disk: D, dir: &Path, group: u32, replica: u64, cold: &Cold) -> io::Result<ColdStore<D>> {
         let name = |ending: &str| dir.join(format!("{}{ending}", own_prefix(group, replica)));
         let store = ColdStore {
@@ -273,14 +273,14 @@ where
             let mut inner = store.inner.lock();
             (inner.files, inner.above) = (Some(Arc::new(files)), true);
         } else {
-            // Nothing is missed: no snapshot names anything of it.
+            // No snapshot refers to these files, so deleting them loses nothing.
             let own = own_prefix(group, replica);
             remove(&store.disk, &store.dir, |name| name.starts_with(&own))?;
         }
         Ok(store)
     }
 
-    /// The files as they lie here, with good heads.
+    /// Opens both files and checks their headers.
     fn find_files(&self) -> io::Result<Files<D::File>> {
         let open = |path: &Path| {
             self.disk.open(path).map_err(|error| match error.kind() {
@@ -327,7 +327,7 @@ where
         Ok(())
     }
 
-    /// Each entry of the index below `upto`.
+    /// Calls `each` for every index entry below `upto`.
     fn walk(
         &self,
         files: &Files<D::File>,
@@ -351,7 +351,7 @@ where
         Ok(())
     }
 
-    // ---- writing
+    // Writes.
 
     fn files(&self) -> io::Result<Arc<Files<D::File>>> {
         if let Some(why) = &self.inner.lock().sick {
@@ -378,17 +378,17 @@ where
         Ok(files)
     }
 
-    /// How many records are here, durable or not.
+    /// The number of records, including unsynced ones.
     pub(crate) fn count(&self) -> u64 {
         self.inner.lock().count
     }
 
-    /// Bytes of all records.
+    /// The total size of all records.
     pub(crate) fn bytes(&self) -> u64 {
         self.inner.lock().end - HEAD
     }
 
-    /// Takes a settled auction in, unless it is here already. Its number must be the next one. Blocks.
+    /// Appends a settled auction, unless it is already stored. Its number must be the next one. Blocks.
     pub(crate) fn append(&self, settled: &Settled) -> io::Result<()> {
         if settled.number() < self.count() {
             return Ok(());
@@ -397,7 +397,7 @@ where
         self.put(settled, &record, head)
     }
 
-    /// Takes a record in that another replica has written: what it says, in this build's own words. Blocks.
+    /// Verifies a record from another replica, re-encodes it and appends it. Blocks.
     pub(crate) fn take(&self, number: u64, record: &[u8]) -> io::Result<()> {
         #[cfg(feature = "sim")]
         {
@@ -440,7 +440,7 @@ where
             .write_at(record, at)
             .and_then(|()| files.index.write_at(&place.to_bytes(), ENTRY as u64 * (1 + count)));
         if let Err(error) = written {
-            // What a full disk holds of it is worth less than the room.
+            // Roll back the partial write, which also frees space on a full disk.
             let _ = files.records.set_len(at);
             let _ = files.index.set_len(ENTRY as u64 * (1 + count));
             return Err(error);
@@ -451,7 +451,7 @@ where
         Ok(())
     }
 
-    /// Makes durable what was written; how many records are, then. Blocks.
+    /// Syncs both files and returns the number of durable records. Blocks.
     pub(crate) fn sync(&self) -> io::Result<u64> {
         let _one = self.writing.lock();
         let (count, durable) = {
@@ -468,7 +468,7 @@ where
         let files = self.files()?;
         if let Err(error) = files.records.sync().and_then(|()| files.index.sync()) {
             self.inner.lock().sick = Some(format!("an fsync of settled auctions failed: {error}"));
-            // The system may show what the disk never got: nobody shall take that up (`take_up`).
+            // The page cache may show data that never reached the disk. Keep `take_up` from adopting it.
             let _ = files.index.set_len(ENTRY as u64 * (1 + durable));
             return Err(error);
         }
@@ -476,7 +476,7 @@ where
         Ok(count)
     }
 
-    /// A snapshot that names `cold` is about to become this replica's: all of that must be here, and durable. Blocks.
+    /// Syncs the store and checks that it has every record of a snapshot that is about to be installed. Blocks.
     pub(crate) fn holds(&self, cold: &Cold) -> io::Result<()> {
         if cold.count == 0 {
             return Ok(());
@@ -499,7 +499,7 @@ where
             Ok(())
         });
         walked.map_err(|error| match error.kind() {
-            // Else the same snapshot would come again and again, and fail here each time without a word.
+            // Mark the replica as corrupt. Otherwise the leader would resend this snapshot forever.
             io::ErrorKind::InvalidData => self.bad(error),
             _ => error,
         })?;
@@ -510,14 +510,14 @@ where
         }
     }
 
-    /// What a snapshot names is here: what former replicas had isn't wanted any more. Blocks.
+    /// Deletes the files of earlier replicas, once this store has all records that its snapshot refers to. Blocks.
     pub(crate) fn succeed(&self) {
-        // If the disk won't now, the next start does it.
+        // Best effort: the next startup tries again.
         let _ = drop_former(&self.disk, &self.dir, self.group, self.replica);
     }
 
-    /// A founding gave up what it couldn't read: what former replicas had of it is the last there is, and stays under names that
-    /// nobody reads or clears any more (`lost-NNNN-*`). Blocks.
+    /// Renames the files of earlier replicas to `lost-NNNN-*`, which nothing reads or deletes. After an unsafe recovery
+    /// that dropped unreadable auctions, they are the only remaining trace of them. Blocks.
     pub(crate) fn set_aside(&self) -> io::Result<()> {
         let former = is_former(self.group, self.replica);
         for name in self.disk.names(&self.dir)? {
@@ -531,16 +531,16 @@ where
         self.disk.sync_dir(&self.dir)
     }
 
-    /// A record is damaged: at its next start this replica is found to be hurt, and isn't opened. Blocks.
+    /// Marks the replica as corrupt by renaming its index, so that it stays offline after the next restart. Blocks.
     fn condemn(&self) {
-        // If the disk won't even do this, the next start finds out when it reads that record again.
+        // Best effort: otherwise the corruption is detected again at the next read of that record.
         let _ = self.disk.rename(&self.index, &self.index.with_extension("damaged"));
         let _ = self.disk.sync_dir(&self.dir);
     }
 
-    // ---- reading; all of it below `below`, the state's own count
+    // Reads. `below` is the state's cold count; records from there on are invisible.
 
-    /// An auction's number, if it is cold to a state that has so many.
+    /// Returns an auction's record number, if it is less than `below`.
     pub(crate) fn find(&self, auction: &AuctionId, below: u64) -> Option<u64> {
         if below == 0 {
             return None;
@@ -549,7 +549,7 @@ where
         number.filter(|number| *number < below)
     }
 
-    /// The ids of cold auctions after one, in order, at most so many.
+    /// Returns up to `many` cold auction ids after `after`, sorted by id, with their record numbers.
     pub(crate) fn ids(&self, after: Option<&AuctionId>, many: usize, below: u64) -> Vec<(AuctionId, u64)> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let inner = self.inner.lock();
@@ -558,7 +558,7 @@ where
         cold.take(many).map(|(id, number)| (id.clone(), *number)).collect()
     }
 
-    /// Where a record lies. Blocks.
+    /// Reads a record's index entry. Blocks.
     pub(crate) fn place(&self, number: u64) -> io::Result<Place> {
         #[cfg(test)]
         self.looked.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
@@ -587,7 +587,7 @@ where
         error
     }
 
-    /// A disk that can't give back what was written is damage, too; else whoever restarts would meet it again and again.
+    /// Treats EIO and a truncated file as corruption. Otherwise the same error would recur after every restart.
     fn unread(&self, number: u64, error: io::Error) -> io::Error {
         let bad_sector = error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error());
         if bad_sector || error.kind() == io::ErrorKind::UnexpectedEof {
@@ -597,7 +597,7 @@ where
         }
     }
 
-    /// Some bytes of a record. Blocks.
+    /// Reads up to `len` bytes at offset `from` in a record. Blocks.
     fn piece(&self, place: &Place, from: u64, len: usize) -> io::Result<Bytes> {
         let files = self.open_files()?;
         let len = place.len.saturating_sub(from).min(len as u64) as usize;
@@ -617,12 +617,12 @@ where
         Ok((place, head))
     }
 
-    /// An auction as shown. Blocks.
+    /// Reads an auction's view from the record header. Blocks.
     pub(crate) fn view(&self, number: u64) -> io::Result<AuctionView> {
         Ok(self.head(number)?.1.view)
     }
 
-    /// Events after version `after`, at most `limit`. Reads only what holds them. Blocks.
+    /// Reads up to `limit` events after version `after`, loading only the chunks that contain them. Blocks.
     pub(crate) fn events(&self, number: u64, after: u64, limit: usize) -> io::Result<Vec<Arc<Event>>> {
         let (place, head) = self.head(number)?;
         let mut events = Vec::new();
@@ -639,7 +639,7 @@ where
         Ok(events)
     }
 
-    /// An auction, whole. Blocks.
+    /// Loads a whole auction through the cache. Blocks.
     pub(crate) fn load(&self, number: u64) -> io::Result<Arc<Settled>> {
         let known = self.inner.lock().cache.get(number);
         if let Some(known) = known {
@@ -657,12 +657,12 @@ where
         drop(evicted);
     }
 
-    /// An auction as plain values, for whoever wants all of them once. Blocks.
+    /// Loads an auction as plain values. It bypasses the cache, for full scans. Blocks.
     pub(crate) fn parts(&self, number: u64) -> io::Result<AuctionParts> {
         Ok(self.checked(number)?.1.parts())
     }
 
-    /// A record, for another replica: it goes nowhere before it was checked. Blocks.
+    /// Reads and verifies an encoded record, to send it to another replica. Blocks.
     pub(crate) fn record(&self, number: u64) -> io::Result<Bytes> {
         #[cfg(feature = "sim")]
         crate::sim::met_cold("sent");

@@ -1,14 +1,14 @@
-//! One shard's state at one applied index, whole: what a backup holds.
+//! Shard backups (`image`): the complete state of one shard at one applied index.
 //!
 //! ```text
-//!   leader: ReadIndex (a majority says that nothing newer was acknowledged) --> state, as a snapshot's body --> bytes
-//!   anywhere: bytes --> state again --> every auction's chain and rules recomputed --> digest
+//!   leader: ReadIndex (linearizable read) --> state with cold auctions, encoded as a snapshot body --> bytes
+//!   anywhere: bytes --> state --> every auction's hash chain and rules verified --> digest
 //! ```
 //!
-//! The body is a snapshot's (`log.v1.State`), so that what is restored is what replicas give each other every day. It is
-//! read back by the same code before it is handed out: an image that can't be restored is never called one.
+//! A backup uses the snapshot encoding (`log.v1.State`), so a restore runs code that replication exercises every day.
+//! The leader decodes and verifies each backup before returning it, so it never hands out one that cannot be restored.
 //!
-//! Deliberately absent: where images are kept (`node::backup`).
+//! `node::backup` stores the backups.
 
 use crate::{
     host::{Host, ReadError},
@@ -21,29 +21,29 @@ use bytes::Bytes;
 use placement::ShardId;
 use std::{io, time::Duration};
 
-/// How long the leader may take to be confirmed.
+/// Timeout for confirming leadership.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// What an image says, once all of it was recomputed.
+/// The summary of a verified backup.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Proven {
-    /// The log entry that it goes up to.
+    /// The last log index that it includes.
     pub index: u64,
-    /// The shard's clock there.
+    /// The shard clock at that index.
     pub top: u64,
-    /// Auctions in it.
+    /// The number of auctions.
     pub auctions: u64,
-    /// Events in them, each bound to the one before and following from the rules.
+    /// The number of events, each verified against the hash chain and the auction rules.
     pub events: u64,
-    /// The fingerprint that replicas compare.
+    /// The state digest, as compared between replicas.
     pub digest: [u8; 32],
 }
 
 impl Host {
-    /// The state of a shard that this node leads: nothing that was acknowledged before the call is missing from it.
+    /// Takes a backup of a shard that this node leads. It includes every write acknowledged before the call.
     ///
     /// # Errors
-    /// When this node doesn't lead the shard, or its own state can't be proven.
+    /// If this node does not lead the shard, or its state fails verification.
     pub async fn image(&self, shard: ShardId) -> Result<(Proven, Bytes), ImageError> {
         let group = self.group(shard).ok_or(ReadError::NotHere)?;
         group.up().await;
@@ -61,26 +61,26 @@ impl Host {
     }
 }
 
-/// Why there is no image.
+/// Why a backup could not be taken.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ImageError {
-    /// It can't be read here and now.
+    /// This node cannot serve a linearizable read of the shard now.
     #[error("{0}")]
     Read(#[from] ReadError),
-    /// The state doesn't stand up to being recomputed.
+    /// The state could not be loaded or failed verification.
     #[error("the state is not sound: {0}")]
     Unsound(String),
 }
 
-/// Reads an image back and recomputes all of it.
+/// Decodes a backup and verifies every auction in it.
 ///
 /// # Errors
-/// The first thing that doesn't hold.
+/// The first decoding or verification failure.
 pub fn prove(body: Bytes) -> io::Result<Proven> {
     read(body).map(|(proven, _)| proven)
 }
 
-/// The same, with the state that was read.
+/// Like `prove`, but also returns the decoded state.
 pub(crate) fn read(body: Bytes) -> io::Result<(Proven, State)> {
     let state = snapshot::decode(body, auction::Limits::default())?;
     if state.shard.cold().count > 0 {

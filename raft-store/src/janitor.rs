@@ -1,16 +1,16 @@
-//! Compaction: when a group makes a snapshot, what of its log goes then, and what keeps old segments alive.
+//! Raft log compaction: decides when each group takes a snapshot, purges its log and releases old WAL segments.
 //!
-//! A group makes a snapshot when its log has grown by so many *bytes*, or when anything at all was logged and so much time
-//! went by. Counting entries would be wrong: at a burst a thousand entries are ten milliseconds, and every follower that
-//! blinked would need a whole snapshot. For the same reason `keep_bytes` of entries stay behind a snapshot.
+//! A group takes a snapshot after `snapshot_bytes` of log, or after `snapshot_age` if it logged anything. The limit is
+//! in bytes because a burst can write a thousand entries in ten milliseconds, and with a limit in entries any follower
+//! that lagged briefly would need a full snapshot. For the same reason a purge retains `keep_bytes` of entries.
 //!
-//! When too many segments pile up, the groups that still live in the oldest are asked to leave it: one with little log
-//! writes it again at the end, one with much makes a snapshot and keeps nothing behind it.
+//! When there are too many WAL segments, the groups that pin the oldest must release it. A group with a short log
+//! rewrites it at the tail of the WAL. One with a long log takes a snapshot and purges everything that it covers.
 //!
 //! Live entries are in memory, so the logs of all groups also share a memory budget (`budget`). The same poll trims the
 //! caches of cold auctions.
 //!
-//! Deliberately absent: haste. It looks once a second; bounds are about space, not about moments.
+//! It polls once a second, which is enough to bound space.
 
 mod budget;
 
@@ -19,7 +19,7 @@ use budget::{Compaction, LogSize};
 use openraft::async_runtime::watch::WatchReceiver;
 use std::{collections::BTreeMap, sync::Arc, time::Duration, time::Instant};
 
-/// How often it looks.
+/// The poll interval.
 const LOOK: Duration = Duration::from_secs(1);
 
 /// A log up to this long is rewritten rather than covered by a snapshot.
@@ -28,7 +28,7 @@ const REWRITE_MAX: u64 = 1024 * 1024;
 /// A log that is compacted for the memory budget keeps one part in this many for lagging followers.
 const TAIL_DIVISOR: u64 = 8;
 
-/// Looks after the groups of a node until it is aborted.
+/// Polls the node's groups until the task is aborted.
 pub(crate) async fn run(wal: Wal, options: RaftOptions, groups: impl Fn() -> Vec<Arc<Group>> + Send) {
     let mut last: BTreeMap<u32, Instant> = BTreeMap::new();
     let mut looks = tokio::time::interval(LOOK);
@@ -36,7 +36,7 @@ pub(crate) async fn run(wal: Wal, options: RaftOptions, groups: impl Fn() -> Vec
     loop {
         looks.tick().await;
         let pinned = wal.pinned();
-        // One that is due only by its age can wait for the next look: all begin to age together, when the node starts.
+        // Allow one age-triggered snapshot per poll: all groups' timers start together when the node starts.
         let mut one_aged = false;
         let mut groups = groups();
         groups.sort_by_key(|group| last.get(&group.shard.0).copied());
@@ -96,7 +96,7 @@ async fn look_after(
     let news = applied > snapshot;
     let crowded = pins && group.log.bytes() > REWRITE_MAX;
     let begins = news && (grown || aged || crowded);
-    // An error means that the group has stopped: `group` tells the host.
+    // An error means that the group has stopped, which `group` reports to the host.
     if begins && group.raft.trigger().snapshot().await.is_err() {
         return false;
     }

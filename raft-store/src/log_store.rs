@@ -1,17 +1,15 @@
-//! One group's log: every entry that no snapshot covers yet, in memory, and on disk through the node's `wal`.
+//! One group's Raft log: openraft's `RaftLogStorage`, kept in memory and persisted through the node's shared `wal`.
 //!
 //! ```text
-//!   openraft --append--> memory (readable at once) --push--> wal --fsync--> callback --> openraft counts it
+//!   openraft --append--> memory (readable at once) --push--> wal --fsync--> callback --> openraft counts it as durable
 //! ```
 //!
-//! All living entries are in memory, because compaction bounds them by bytes (`RaftOptions::snapshot_bytes` and
-//! `keep_bytes`): reads for replication and for applying never touch the disk. Memory and the queue to the disk change
-//! under one lock, so that their order is the same, also against `rewrite`.
+//! Compaction (`janitor`) bounds the log's size (`RaftOptions::snapshot_bytes` and `keep_bytes`), so all live entries
+//! fit in memory, and replication and apply never read the disk. Appends update memory and the WAL queue under one
+//! lock, so both see the same order, even with a concurrent `rewrite`.
 //!
-//! A vote is durable before `save_vote` returns: only then is it spoken. A commit is kept lazily (`Wal::push_lazy`): it
-//! saves a restarted replica the wait for a leader, and nothing depends on it.
-//!
-//! Deliberately absent: what entries mean, and when to compact (`janitor`).
+//! A granted vote is durable before `save_vote` returns, and so before it is sent. The commit index is written lazily
+//! (`Wal::push_lazy`). It only lets a restarted replica apply entries without waiting for a leader.
 
 #[cfg(test)]
 mod crash_tests;
@@ -43,14 +41,14 @@ use std::{
     time::Instant,
 };
 
-/// What a test or a simulation has this log forget to write, to see that it is found.
+/// An injected bug: the write (vote or truncation) that a test or simulation makes this log skip.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Unwritten {
     Vote,
     Cut,
 }
 
-/// Whether that mistake is to be made now: never in a build for operators.
+/// Whether that bug is enabled. Always false in production builds.
 #[inline]
 fn skips(what: Unwritten) -> bool {
     #[cfg(test)]
@@ -69,7 +67,7 @@ fn skips(what: Unwritten) -> bool {
     }
 }
 
-/// What recovery found of a group.
+/// One group's log as recovered from the WAL.
 #[derive(Clone, Default)]
 pub(crate) struct Found {
     born: Option<u64>,
@@ -77,12 +75,12 @@ pub(crate) struct Found {
     committed: Option<LogId>,
     purged: Option<LogId>,
     entries: BTreeMap<u64, LogEntry>,
-    /// Damage took records of this log: why we know.
+    /// Why the log is corrupt, if it lost records.
     hurt: Option<String>,
 }
 
 impl Found {
-    /// Takes in one record, in the order in which they were written.
+    /// Replays one record. Records must arrive in WAL order.
     pub(crate) fn take(&mut self, kind: Kind, payload: Bytes) -> Result<(), String> {
         match kind {
             Kind::Entry => {
@@ -99,7 +97,7 @@ impl Found {
             Kind::Commit => self.committed = Some(disk::read_log_id(&payload)?),
             Kind::Born => {
                 let born = disk::read_born(&payload)?;
-                // Logs of format 1 have checkpoints in which a birth comes behind what was said after it.
+                // Reset only if the id changes: a format 1 checkpoint puts `Born` after the replica's other records.
                 if self.born.is_some_and(|before| before != born) {
                     *self = Found::default();
                 }
@@ -111,13 +109,13 @@ impl Found {
         Ok(())
     }
 
-    /// Why `replica` must not go on with this log: damage took something of it that it may have answered for. Another
-    /// replica has nothing to do with it.
+    /// Why `replica` must not use this log: corruption destroyed records that it may have acknowledged. Corruption in
+    /// another replica's log does not count.
     pub(crate) fn hurt(&self, replica: u64) -> Option<&str> {
         self.hurt.as_deref().filter(|_| self.born == Some(replica))
     }
 
-    /// The same log, of a replica that must not go on, and why.
+    /// Marks the log as corrupt, keeping any earlier reason.
     pub(crate) fn hurt_by(mut self, why: &str) -> Found {
         self.hurt.get_or_insert_with(|| why.to_owned());
         self
@@ -128,13 +126,13 @@ impl Found {
         self.entries.values()
     }
 
-    /// Up to where entries are gone.
+    /// The id of the last purged entry.
     pub(crate) fn purged(&self) -> Option<LogId> {
         self.purged
     }
 
-    /// Term and index of the newest entry that it has with all before it, here or in a snapshot: nothing can be founded from
-    /// what comes after a gap.
+    /// Term and index of the last entry before any gap, counting purged entries. Unsafe recovery cannot use entries
+    /// after a gap.
     pub(crate) fn tail(&self) -> (u64, u64) {
         let mut last = self.purged;
         for entry in self.entries() {
@@ -146,19 +144,19 @@ impl Found {
         last.map_or((0, 0), |id| (id.leader_id.term, id.index))
     }
 
-    /// The highest term that it has heard of.
+    /// The highest term in the vote or the log.
     pub(crate) fn term(&self) -> u64 {
         let vote = self.vote.map_or(0, |vote| vote.leader_id.term);
         let last = self.entries.last_key_value().map(|(_, entry)| entry.log_id);
         vote.max(last.or(self.purged).map_or(0, |id| id.leader_id.term))
     }
 
-    /// Whether nobody's replica is here: it was thrown away, or never born; of a log that damage hurt nobody can tell.
+    /// Whether the log has no owner: its replica was removed or never created. A corrupt log may have one.
     pub(crate) fn is_nobodys(&self) -> bool {
         self.born().is_none() && self.hurt.is_none()
     }
 
-    /// The replica whose log this is; none if it was thrown away.
+    /// The id of the replica that owns this log, unless it was removed.
     pub(crate) fn born(&self) -> Option<u64> {
         self.born.filter(|replica| *replica > 0)
     }
@@ -179,15 +177,15 @@ impl Cached {
 
 struct Memory {
     vote: Option<Vote>,
-    /// It isn't written yet: it goes with the next entries.
+    /// `vote` is not in the WAL yet. It is written with the next append.
     vote_waits: bool,
     committed: Option<LogId>,
     purged: Option<LogId>,
     /// Index of the first of `entries`, or of the next entry if there is none.
     first: u64,
-    /// Without gaps.
+    /// Contiguous from `first`.
     entries: VecDeque<Cached>,
-    /// Sum of their sizes.
+    /// The total size of `entries`.
     bytes: u64,
 }
 
@@ -196,7 +194,7 @@ impl Memory {
         self.first + self.entries.len() as u64
     }
 
-    /// Nothing was ever here. Raft then begins at 0; openraft's suite of tests at 1.
+    /// Whether the log never had an entry. Raft then starts at index 0, but openraft's test suite at 1.
     fn is_virgin(&self) -> bool {
         self.entries.is_empty() && self.purged.is_none()
     }
@@ -236,7 +234,7 @@ impl Memory {
     }
 }
 
-/// A group's log. Cheap to clone: all clones are one.
+/// A group's Raft log. Clones are cheap and share state.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     group: u32,
@@ -246,7 +244,7 @@ pub(crate) struct LogStore {
 }
 
 impl LogStore {
-    /// The log of `replica` in `group`, from what recovery found. A log of another replica is disowned on disk.
+    /// Opens the recovered log of `replica`. A log that belongs to another replica is durably discarded.
     pub(crate) async fn open(
         group: u32,
         replica: u64,
@@ -302,8 +300,8 @@ impl LogStore {
         })
     }
 
-    /// Begins the log of a replica that is founded here: born, having voted for itself, and with everything up to `last` in
-    /// a snapshot that is durable already. One write; done again it changes nothing.
+    /// Initializes the log of a restored replica: its id, a vote for itself, and a purge up to `last`, which a durable
+    /// snapshot must already cover. This is a single, idempotent write.
     pub(crate) async fn found_as(group: u32, wal: &Wal, replica: u64, vote: Vote, last: LogId) -> io::Result<Found> {
         let record = |kind, payload| Record::new(group, kind, payload, Bytes::new());
         wal.write(vec![
@@ -326,7 +324,7 @@ impl LogStore {
         last.map_or((0, 0), |id| (id.leader_id.term, id.index))
     }
 
-    /// What recovery would find of this log, of `replica`. Its group must have stopped.
+    /// Copies the log into the form that recovery would return for `replica`. The group must have stopped.
     pub(crate) fn leave(&self, replica: u64) -> Found {
         let memory = self.memory.lock();
         let entries = memory.entries.iter().map(|cached| &cached.entry);
@@ -340,13 +338,14 @@ impl LogStore {
         }
     }
 
-    /// Throws a group's log away: no replica is born there, until one is under a fresh id. Its log is closed.
+    /// Durably discards a group's log, which must be closed. The group has no replica here until one with a new id
+    /// opens.
     pub(crate) async fn disown(group: u32, wal: &Wal) -> io::Result<()> {
         let nobody = Record::new(group, Kind::Born, disk::write_born(0), Bytes::new());
         wal.write(vec![nobody]).await
     }
 
-    /// When the entry at `index` came here; `None` if it is gone.
+    /// When the entry at `index` was appended on this node. `None` if it is no longer in the log.
     pub(crate) fn heard(&self, index: u64) -> Option<Instant> {
         self.memory.lock().at(index).map(|cached| cached.heard)
     }
@@ -362,12 +361,12 @@ impl LogStore {
         after.map(|cached| cached.bytes as u64).sum()
     }
 
-    /// Bytes of all living entries.
+    /// The total size of the live entries.
     pub(crate) fn bytes(&self) -> u64 {
         self.memory.lock().bytes
     }
 
-    /// The highest index that may be purged so that `keep` bytes of entries stay, `upto` at most.
+    /// The highest index, at most `upto`, that can be purged while retaining `keep` bytes of entries.
     pub(crate) fn purgeable(&self, upto: u64, keep: u64) -> Option<u64> {
         let memory = self.memory.lock();
         let mut kept = 0;
@@ -380,7 +379,7 @@ impl LogStore {
         (index >= memory.first).then_some(index)
     }
 
-    /// Writes all living entries again, so that no old segment is needed for them.
+    /// Rewrites all live entries at the tail of the WAL, so that they no longer pin old segments.
     pub(crate) async fn rewrite(&self) -> io::Result<()> {
         let room = self.wal.room().await?;
         let memory = self.memory.lock();
@@ -458,11 +457,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.clone()
     }
 
-    /// A vote that is *given* is on disk before anyone hears of it. That somebody has been *elected* (openraft saves this as
-    /// a committed vote, at the winner and at all who hear from it) goes to disk with that leader's first entries, ahead of
-    /// them: an fsync less at each of them before a new leader can act. It may be lost until then. A majority has written
-    /// down that it gave this leader its vote, so no other can win the term, nor can an older leader have a majority any more;
-    /// and whoever has acknowledged an entry has written down whose it was.
+    /// Persists a granted vote before returning, but defers a committed vote (openraft's record of an election result).
+    /// That is written just ahead of the leader's first entries, which saves every replica an fsync during failover.
+    ///
+    /// Losing it in a crash is safe. A majority has persisted its votes for this leader, so no other can win the term
+    /// and no older leader can reach a quorum. Any replica that acknowledged an entry has also persisted the committed
+    /// vote.
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let waits = vote.committed;
         if !waits && !skips(Unwritten::Vote) {
@@ -484,7 +484,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
-        // It was written without waiting: what it names may be newer than the log that survived.
+        // The commit index is written lazily and independently, so it may be ahead of the recovered log.
         let memory = self.memory.lock();
         Ok(memory.committed.min(memory.last_log_id()))
     }
@@ -537,7 +537,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let room = self.wal.room().await?;
         let mut memory = self.memory.lock();
         memory.purge(id);
-        // Not waited for: if it is lost, entries come back that a durable snapshot covers.
+        // No need to wait: losing the purge only brings back entries that a durable snapshot covers.
         self.wal.push(
             room,
             Op::new(vec![self.record(Kind::Purge, disk::write_log_id(&id))], None),

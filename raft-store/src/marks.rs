@@ -1,33 +1,33 @@
-//! Digests of the state, taken at the same places of the log on every replica, and compared.
+//! The consistency check between replicas: each takes a state digest at the same log indexes, and they are compared.
 //!
-//! Replicas that applied the same log must have the same state. Were one of them wrong (a bug, a bit that flipped in
-//! memory, another build), nobody would notice until it led. So every `EVERY` entries each replica notes its digest; the
-//! leader tells its own to the others by the next pulse, and a replica that finds another digest at the same index stops,
-//! loudly. A shard that goes to rest is compared too, at its last index.
+//! Replicas that applied the same log must have the same state. Divergence (from a bug, a memory error or a different
+//! build) would otherwise go unnoticed until that replica became leader. Each replica takes a digest every `EVERY`
+//! entries, and the leader sends its own with the next node heartbeat. A follower with a different digest at that index
+//! stops with an error. A shard that quiesces is also compared at its last index.
 //!
-//! If it is the leader that is wrong, its followers stop, and with them its majority: better nothing than two truths.
+//! If the leader is the one that diverged, its followers stop and it loses its quorum: consistency over availability.
 //!
-//! Deliberately absent: repair. A replica that diverged is replaced under a fresh id.
+//! There is no repair. A diverged replica is replaced under a new id.
 
 use std::collections::VecDeque;
 
-/// A fingerprint of a state.
+/// A state digest.
 pub(crate) type Digest = [u8; 32];
 
-/// Between two places of the log at which digests are taken.
+/// Log entries between two digests.
 pub(crate) const EVERY: u64 = 1_024;
-/// Own marks, and a leader's that wait for us to come so far.
+/// The number of local digests retained, and likewise of the leader's.
 const KEPT: usize = 8;
 
-/// Two replicas that applied the same log have another state.
+/// Two replicas applied the same log but have different states.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the state diverged: at index {index} another replica has another digest")]
 pub(crate) struct Diverged {
-    /// Where.
+    /// The log index at which the digests differ.
     pub(crate) index: u64,
 }
 
-/// A replica's newest marks, and the leader's that it hasn't reached.
+/// The recent digests of this replica (`own`) and of the leader (`told`), which may be ahead.
 #[derive(Debug, Default)]
 pub(crate) struct Marks {
     own: VecDeque<(u64, Digest)>,
@@ -35,19 +35,19 @@ pub(crate) struct Marks {
 }
 
 impl Marks {
-    /// This replica's state at an index.
+    /// Records this replica's digest at `index`, and compares it with the leader's if that is known.
     pub(crate) fn mark(&mut self, index: u64, digest: Digest) -> Result<(), Diverged> {
         push(&mut self.own, index, digest);
         self.compare(index)
     }
 
-    /// The leader's state at an index.
+    /// Records the leader's digest at `index`, and compares it with the local one if that is known.
     pub(crate) fn tell(&mut self, index: u64, digest: Digest) -> Result<(), Diverged> {
         push(&mut self.told, index, digest);
         self.compare(index)
     }
 
-    /// The newest own mark.
+    /// This replica's latest digest and its index.
     pub(crate) fn newest(&self) -> Option<(u64, Digest)> {
         self.own.back().copied()
     }

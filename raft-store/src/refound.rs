@@ -1,20 +1,20 @@
-//! A shard founded anew on this node's disk: as one fresh replica that is all of its group.
+//! Restore and unsafe recovery on disk: recreates a shard as a new single-voter group, like etcd's `force-new-cluster`.
 //!
 //! ```text
-//!   a backup's image, or what one replica still has --> State, its feeds in a new epoch, its history marked as cut
-//!     --> shard-0007.plant-31 (durable)          until here nothing has happened
-//!     --> log: born as 31, vote, purged to the snapshot   in one write: from here on this node is replica 31
-//!     --> shard-0007.snap                        by renaming; done again whenever replica 31 opens
+//!   a backup, or a surviving replica's data --> State, with a new feed epoch and a recorded history gap
+//!     --> shard-0007.plant-31 (staged, durable)           no effect yet
+//!     --> WAL: replica 31, vote, purge to the snapshot    one write, the commit point: this node is now replica 31
+//!     --> shard-0007.snap                                 by renaming; retried whenever replica 31 opens
 //! ```
 //!
-//! Nobody may open the shard meanwhile (`placement::Seal`), so the replica has never spoken before all of it is durable. A
-//! crash between any two steps leaves what can be gone on with: `plant` again does what is missing.
+//! A recovery fence (`placement::Seal`) keeps the shard closed meanwhile, so the replica sends nothing until all of
+//! this is durable. After a crash between any two steps, running `plant` again completes the rest.
 //!
-//! What is taken from a survivor is *all* of its log, committed or not: an acknowledged bid is on a majority's disks, and
-//! this may be the only one of them that is left. An entry that was on no majority is judged now, as any leader's after an
-//! election would be.
+//! Unsafe recovery applies the survivor's *entire* log, committed or not. An acknowledged bid is on a majority of
+//! disks, and this may be the only one left. An entry that never reached a majority is committed now, as it would be by
+//! a newly elected leader that had it.
 //!
-//! Deliberately absent: whether it is right to do so (`host::refound` and the operator).
+//! `host::refound` and the operator decide whether a recovery is appropriate.
 
 use crate::{
     cold::salvage::{Gap, salvage},
@@ -33,8 +33,8 @@ use std::{
     io,
 };
 
-/// What a replica that isn't open has: its snapshot, with all settled auctions that can be read, and all of its log applied to it.
-/// What can't be read is told by the state (`Lost`); nothing on the disk is changed.
+/// Rebuilds the state of a closed replica from its snapshot, its readable cold records and its entire log. Unreadable
+/// auctions are added to the state's `Lost` and also returned. Changes nothing on disk.
 pub(crate) async fn leftover(ground: &Ground, shard: ShardId, found: Found) -> io::Result<(State, Found, Lost)> {
     let (file, limits) = (SnapshotFile::new(&ground.snapshots, shard.0), ground.limits);
     let place = ground.cold.clone();
@@ -45,7 +45,7 @@ pub(crate) async fn leftover(ground: &Ground, shard: ShardId, found: Found) -> i
         };
         let (cold, mut lost) = (state.shard.cold(), Lost::default());
         if cold.count > 0 {
-            // All of it comes along: in memory, until the new replica pages it out again.
+            // All cold auctions stay in memory until the new replica pages them out again.
             let mut parts = Vec::new();
             let each = |settled: Settled| {
                 parts.push(settled.parts());
@@ -65,7 +65,7 @@ pub(crate) async fn leftover(ground: &Ground, shard: ShardId, found: Found) -> i
     .await
 }
 
-/// Which settled auctions a replica lacks, open or not; nothing is changed. What it paged out since its snapshot its log has.
+/// Lists the unreadable cold auctions of an open or closed replica. Those paged out since its snapshot are in its log.
 pub(crate) async fn lacks(ground: &Ground, shard: ShardId, replica: u64) -> io::Result<Lost> {
     let (file, place) = (SnapshotFile::new(&ground.snapshots, shard.0), ground.cold.clone());
     blocking(move || {
@@ -91,14 +91,14 @@ fn replay(state: &mut State, entry: &LogEntry) -> io::Result<()> {
     if index <= state.applied && state.applied > 0 {
         return Ok(());
     }
-    // The first entry of a group is its members'; nothing comes before it.
+    // An empty state accepts any first index, because a group's log starts with its membership entry.
     let next = if state.applied == 0 { index } else { state.applied + 1 };
     if index != next {
         let text = format!("entries {}..{index} are missing from the log", state.applied + 1);
         return Err(io::Error::new(io::ErrorKind::InvalidData, text));
     }
     match &entry.payload {
-        // Where it could be read, a settled auction has no effect on what names it; where it can't, it must not be created again.
+        // Drop commands on lost auctions: a settled auction would have ignored them, and they must not recreate it.
         LogPayload::Normal(logged) => match logged.payload() {
             Payload::Entry { entry, .. } if names(entry, &state.lost) => {
                 let mut entry = (**entry).clone();
@@ -120,7 +120,7 @@ fn names(entry: &Entry, lost: &Lost) -> bool {
     commands.any(|stamped| lost.auctions.contains_key(&stamped.command.auction))
 }
 
-/// Puts a state on this node's disk as the only replica of its group. Gives what its log is then.
+/// Writes `state` to this node's disk as the only replica of its group, and returns the new log.
 pub(crate) async fn plant(
     ground: &Ground,
     shard: ShardId,
@@ -128,7 +128,7 @@ pub(crate) async fn plant(
     state: State,
     before: Option<&Found>,
 ) -> io::Result<Found> {
-    // Above every term that anybody here has heard of: offices of the shard's clock never go back.
+    // Exceed every term seen on this node, because the shard's leader epochs must never go back.
     let term = state.shard.office().term.max(before.map_or(0, Found::term)) + 1;
     let leader_id = LeaderId::new(term, replica.0);
     let last = LogId {
@@ -162,13 +162,13 @@ pub(crate) async fn plant(
     Ok(found)
 }
 
-/// Gives what was planted for a replica the snapshot's name, if that wasn't done yet.
+/// Renames a replica's staged snapshot to the group's snapshot file, if that has not happened yet.
 pub(crate) fn adopt_planted(ground: &Ground, shard: ShardId, replica: u64) -> io::Result<()> {
     let (planted, file) = files(ground, shard, replica);
     adopt(&planted, &file)
 }
 
-/// Whether a replica was planted here, as far as its log says.
+/// Whether the log shows that `replica` was restored on this node.
 pub(crate) fn is_planted(found: Option<&Found>, replica: ReplicaId) -> bool {
     found.is_some_and(|found| found.born() == Some(replica.0) && found.purged().is_some() && found.term() > 0)
 }

@@ -1,10 +1,10 @@
-//! The doors of a simulated world: its disk, and mistakes that it can tell the shards to make.
+//! Hooks for deterministic simulation: a simulated disk, injected bugs and coverage counters.
 //!
-//! A simulation (`chaos-sim`) runs the real code of this crate on simulated time and networks. This file is all that it
-//! needs beyond the public API; it exists only with the feature `sim`. Why a plant is a switch for the whole process: a
-//! simulation is a process of its own, and a mistake would be in every node's build.
+//! The simulator (`chaos-sim`) runs this crate's real code on simulated time and networks. This module, behind the
+//! `sim` feature, is all that it needs beyond the public API. An injected bug is process-wide, because each simulation
+//! is its own process and a real bug would be in every node's build.
 //!
-//! Deliberately absent: simulated time (the runtime's), schedules of faults, judgement: those are `chaos`'s.
+//! The runtime provides simulated time. Fault schedules and checkers are in `chaos`.
 
 use crate::wal::lag_disk::LagDisk;
 use parking_lot::Mutex;
@@ -20,7 +20,7 @@ static PIECES: AtomicU64 = AtomicU64::new(0);
 static COLD: Mutex<BTreeMap<&'static str, u64>> = Mutex::new(BTreeMap::new());
 static STANDS: Mutex<Vec<(u64, u32)>> = Mutex::new(Vec::new());
 
-/// From now on this process is a simulation: nothing of it waits in threads.
+/// Marks this process as a simulation, in which blocking work runs inline instead of on threads.
 pub fn begin() {
     RUNNING.store(true, Ordering::Relaxed);
 }
@@ -29,59 +29,59 @@ pub(crate) fn running() -> bool {
     RUNNING.load(Ordering::Relaxed)
 }
 
-/// Mistakes that this crate can be told to make; the auction core has its own (`auction::sow`).
+/// Bugs that can be injected into this crate. The auction core has its own (`auction::sow`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Plant {
-    /// The log answers before the disk has it.
+    /// The WAL acknowledges a write before it is durable.
     AckBeforeFsync = 1,
-    /// An fsync's error is taken for success.
+    /// An fsync error is treated as success.
     FsyncErrorIgnored,
-    /// A vote is spoken without being written.
+    /// A vote is sent without being persisted.
     VoteNotPersisted,
-    /// A cut of the log isn't written.
+    /// A log truncation is not persisted.
     TruncateNotPersisted,
-    /// A snapshot forgets which commands were judged.
+    /// A snapshot omits the idempotency tables.
     SnapshotForgets,
-    /// A command is answered when it is at the door, by what the leader thinks will become of it.
+    /// The leader responds to a command at admission, with the verdict that it predicts.
     AckBeforeCommit,
-    /// A read doesn't ask whether its leader still leads.
+    /// A read skips the leadership check.
     StaleRead,
-    /// A new office's clock begins half a second behind the shard's newest stamp.
+    /// A new leader epoch's clock starts half a second behind the shard's latest timestamp.
     ClockFallsBack,
-    /// A new office's clock begins half a second ahead of it.
+    /// A new leader epoch's clock starts half a second ahead of the shard's latest timestamp.
     ClockJumps,
-    /// The clock runs on without a majority.
+    /// The shard clock keeps advancing without a quorum.
     ClockRunsFree,
-    /// A lane gives its newest command first.
+    /// An auction's command queue is LIFO.
     LaneBackwards,
-    /// The door lets in again what was judged before. No mistake by itself: a command that gets into the log twice is judged
-    /// once. It takes the first of two safeguards away, so that the second is seen to hold.
+    /// Admission does not deduplicate commands. This is harmless alone, because apply deduplicates too. It removes the
+    /// first of the two safeguards in order to test the second.
     DoorForgets,
-    /// The last entry of an office that ended comes into the log again behind the next office's marker, as from a queue
-    /// that nobody emptied. No mistake by itself, either: it is void.
+    /// The last entry of a finished leader epoch is logged again after the next epoch's no-op, as if from a stale
+    /// queue. This is also harmless alone, because apply ignores the entry.
     EntriesReturn,
-    /// However long a node is silent, it isn't held for lost.
+    /// The failure detector never declares a silent node dead.
     SilenceUnseen,
-    /// All that a lost node led is stood for at one look.
+    /// A node campaigns for all of a dead node's shards in the same tick.
     StandTogether,
     /// Settled auctions leave memory before they are durable.
     PagedOutUnsynced,
-    /// A replica that gets a snapshot lets go of the settled auctions that come with it, and says that it has them.
+    /// A replica that receives a snapshot acknowledges the accompanying cold records but discards them.
     ColdLeftBehind,
-    /// Who looks for an auction that isn't in memory finds nothing.
+    /// A lookup of a cold auction finds nothing.
     ColdNotFound,
-    /// An auction that isn't in memory knows no id any more.
+    /// A cold auction ignores command ids, so retries are not recognized.
     ColdForgetsIds,
-    /// The fullest lane has every turn.
+    /// The scheduler always serves the longest command queue.
     HotFirst,
-    /// A lane takes in whatever comes, whatever drains.
+    /// A command queue accepts everything, regardless of how fast it drains.
     RoomForAll,
     /// An initial member that has lost its disk starts again under its old replica ids.
     LostReplicaReused,
 }
 
-/// Has every shard of this process make a mistake.
+/// Injects a bug into every shard in this process.
 pub fn plant(plant: Plant) {
     PLANTED.store(plant as u8, Ordering::Relaxed);
 }
@@ -90,68 +90,68 @@ pub(crate) fn planted(plant: Plant) -> bool {
     PLANTED.load(Ordering::Relaxed) == plant as u8
 }
 
-/// An auction that isn't in memory was met: by whom.
+/// Counts an access to a cold auction, by kind.
 pub(crate) fn met_cold(by: &'static str) {
     *COLD.lock().entry(by).or_default() += 1;
 }
 
-/// How often auctions that weren't in memory were met so far, on all nodes, by whom: a `command`, a `view`, its `events`, an
-/// `entry` that was applied; how many were `sent` to other replicas, and `taken` from them, and how many were found `damaged`.
+/// Counts of cold auction accesses on all nodes, by kind.
+/// The kinds include `command`, `view`, `events`, `entry` (apply), `sent` and `taken` (transfers) and `damaged`.
 #[must_use]
 pub fn cold() -> BTreeMap<&'static str, u64> {
     COLD.lock().clone()
 }
 
-/// A piece of a snapshot was taken in.
+/// Counts a received snapshot chunk.
 pub(crate) fn piece_came() {
     PIECES.fetch_add(1, Ordering::Relaxed);
 }
 
-/// Pieces of snapshots that were taken in so far, by all nodes.
+/// The number of snapshot chunks received by all nodes.
 #[must_use]
 pub fn pieces() -> u64 {
     PIECES.load(Ordering::Relaxed)
 }
 
-/// A node stands for election in a shard.
+/// Records that a node campaigned in a shard.
 pub(crate) fn stands(node: u64, shard: u32) {
     STANDS.lock().push((node, shard));
 }
 
-/// Who stood for election since this was asked last: (node, shard).
+/// Returns the campaigns since the last call, as (node, shard).
 #[must_use]
 pub fn stood() -> Vec<(u64, u32)> {
     std::mem::take(&mut *STANDS.lock())
 }
 
-/// A node's disk, with a seed of its own. It outlives the node's crashes.
+/// A node's simulated disk, with its own seed. It outlives the node's crashes.
 #[derive(Clone)]
 pub struct Disk(LagDisk);
 
 impl Disk {
-    /// An empty one.
+    /// Creates an empty disk.
     #[must_use]
     pub fn new(seed: u64) -> Disk {
         Disk(LagDisk::new(seed))
     }
 
-    /// How long fsyncs take from now on.
+    /// Sets the range of fsync latencies.
     pub fn set_lag(&self, least: Duration, most: Duration) {
         self.0.set_lag(least, most);
     }
 
-    /// The next fsync fails, as a broken disk's does.
+    /// Makes the next fsync fail.
     pub fn fail_next_sync(&self) {
         self.0.fail_next_sync();
     }
 
-    /// A byte of a settled auction rots, if any lies here.
+    /// Flips a random bit in a cold record. Returns false if the disk has none.
     #[must_use]
     pub fn rot_cold(&self) -> bool {
         self.0.rot("cold", crate::cold::HEAD as usize)
     }
 
-    /// The disk as a new start finds it: after a loss of power without what wasn't synced, in whole or in part.
+    /// Returns the disk as a restart finds it. A power loss (`power`) drops some or all unsynced writes.
     #[must_use]
     pub fn crash(&self, power: bool) -> Disk {
         Disk(self.0.crash(power))

@@ -1,4 +1,4 @@
-//! A group's snapshot: its whole state in one file, which is there whole or not at all.
+//! Raft snapshots: a group's state in one checksummed file that is replaced atomically.
 //!
 //! ```text
 //!  shard-0007.snap                         all numbers little-endian
@@ -8,22 +8,22 @@
 //!  16  body     u64   length of the body
 //!  24  crc32c   u32   of bytes 0..24, meta, body
 //!  28  zero     u32
-//!  32  meta     a raft.v1.SnapshotMeta: what the snapshot is of
+//!  32  meta     a raft.v1.SnapshotMeta: last log id and membership
 //!      body     a log.v1.State
 //! ```
 //!
-//! Written under another name, fsynced, renamed, and the folder fsynced: a crash leaves the old one or the new one. The log
-//! is purged only after that. A file that fails its checksum stops the replica. One that is older never takes the place of a newer
-//! one (`Kept`).
+//! A snapshot is written to a temporary file, fsynced and renamed, and then the directory is fsynced. A crash leaves
+//! the old or the new one, and the log is purged only afterwards. A checksum failure stops the replica. An older
+//! snapshot never replaces a newer one (`Kept`).
 //!
-//! What goes about between openraft, disk and network is not the bytes but the file, held open (`Stored`): whoever sends it
-//! reads piece by piece, and a newer snapshot that takes its name meanwhile doesn't disturb. Whoever gets one writes the
-//! same file, piece by piece (`incoming`), and installs it by renaming. Only decoding needs a body whole in memory.
+//! openraft and the transport pass around an open file (`Stored`) instead of bytes. The sender reads it in chunks and
+//! is unaffected if a newer snapshot takes its name. The receiver writes the same file in chunks (`incoming`) and
+//! installs it by renaming. Only decoding needs the whole body in memory.
 //!
-//! What is paged out (`cold`) isn't in it: only how many auctions those are, and the sum of their digests, which stands in the meta
-//! part, too. They were durable before they left memory, so whatever snapshot names them, they are there.
+//! For auctions paged out to the cold store (`cold`), the body and the meta part hold only their count and the sum of
+//! their digests. They are durable before they leave memory, so a snapshot never refers to a missing one.
 //!
-//! Deliberately absent: increments and compression. Hot state is small.
+//! Snapshots are neither incremental nor compressed, because the in-memory state is small.
 
 pub(crate) mod incoming;
 pub(crate) mod pace;
@@ -57,12 +57,12 @@ use std::{
 const MAGIC: [u8; 8] = *b"RUSHSNAP";
 const VERSION: u32 = 2;
 const HEAD: usize = 32;
-/// Bytes that are read at once.
+/// Read buffer size for checksum verification.
 const PIECE: usize = 256 * 1024;
-/// Longest meta part: members, and a log id.
+/// Size limit of the meta part, which holds the membership and a log id.
 const META_MAX: u32 = 1024 * 1024;
 
-/// A state taken at one moment, to be encoded elsewhere: the state's lock is held only for this.
+/// A point-in-time copy of the state, so that encoding does not hold the state lock.
 pub(crate) struct Image {
     parts: Parts,
     map: Option<Arc<ClusterMap>>,
@@ -114,12 +114,12 @@ impl Image {
         }
     }
 
-    /// What it leaves out.
+    /// Count and digest sum of the cold auctions, which the copy omits.
     pub(crate) fn cold(&self) -> Cold {
         self.parts.cold
     }
 
-    /// With all that it leaves out: for whoever has no cold store, or another. Blocks.
+    /// Loads all cold auctions from `store`, which makes the copy self-contained. Blocks.
     pub(crate) fn whole(self, store: &ColdStore) -> io::Result<Image> {
         let count = self.parts.cold.count;
         let cold = (0..count).map(|number| store.parts(number));
@@ -127,7 +127,7 @@ impl Image {
         Ok(self.with(cold))
     }
 
-    /// With these in the place of all that it leaves out. Settled auctions are numbered anew, for some may be lost.
+    /// Inlines `cold` as the paged-out auctions. Settled auctions are renumbered, because some may have been lost.
     pub(crate) fn with(mut self, cold: Vec<AuctionParts>) -> Image {
         let auctions = &mut self.parts.auctions;
         let first = auctions.iter().position(|parts| parts.settled.is_some());
@@ -140,7 +140,7 @@ impl Image {
         self
     }
 
-    /// The state itself, without a way over bytes.
+    /// Converts the copy back into a state without encoding it.
     pub(crate) fn into_state(self, limits: Limits) -> io::Result<State> {
         let bad = |error| io::Error::new(io::ErrorKind::InvalidData, format!("{error:?}"));
         Ok(State {
@@ -163,7 +163,7 @@ impl Image {
             shard: Some(self.parts.to_proto()),
             map: self.map.as_ref().map(|map| map.to_proto()),
             applied: self.applied,
-            // The first epoch isn't written, so that such a snapshot is what it was before there were others.
+            // The first epoch is omitted, so that the encoding matches that of builds without epochs.
             feed_epoch: if self.feed_epoch == FIRST_EPOCH {
                 0
             } else {
@@ -192,7 +192,7 @@ impl Image {
     }
 }
 
-/// The state that a snapshot's body describes.
+/// Decodes and validates a snapshot body.
 pub(crate) fn decode(body: Bytes, limits: Limits) -> io::Result<State> {
     let bad = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
     let proto = log_pb::State::decode(body).map_err(|error| bad(error.to_string()))?;
@@ -244,23 +244,23 @@ pub(crate) fn decode(body: Bytes, limits: Limits) -> io::Result<State> {
     })
 }
 
-/// Where a node's snapshots lie.
+/// A node's snapshot directory.
 #[derive(Clone)]
 pub(crate) struct SnapshotDir {
     pub(crate) disk: AnyDisk,
     pub(crate) dir: PathBuf,
 }
 
-/// A snapshot's file, whole and held open.
+/// An open, verified snapshot file.
 pub(crate) struct Stored<F = AnyFile> {
     file: F,
-    /// Its name when it was opened.
+    /// The path at which it was opened.
     path: PathBuf,
-    /// Bytes of the file.
+    /// The file size in bytes.
     pub(crate) size: u64,
-    /// Its own checksum, over all of it.
+    /// The checksum from its header.
     pub(crate) crc32c: u32,
-    /// What its state leaves out.
+    /// Count and digest sum of the cold auctions that it refers to.
     pub(crate) cold: Cold,
     body_from: u64,
 }
@@ -272,7 +272,7 @@ impl<F> fmt::Debug for Stored<F> {
 }
 
 impl<F: DiskFile> Stored<F> {
-    /// Opens and checks a file, a piece at a time.
+    /// Opens a snapshot file and verifies its checksum, reading in chunks.
     pub(crate) fn open(disk: &impl Disk<File = F>, path: &Path) -> io::Result<(SnapshotMeta, Stored<F>)> {
         let bad = |what: String| io::Error::new(io::ErrorKind::InvalidData, format!("{}: {what}", path.display()));
         let file = disk.open(path)?;
@@ -308,12 +308,12 @@ impl<F: DiskFile> Stored<F> {
         Ok((meta, stored))
     }
 
-    /// The name under which it was opened.
+    /// The path at which it was opened.
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Some of the file, from `at`. Blocks for the disk.
+    /// Reads up to `len` bytes at offset `at`. Blocks.
     pub(crate) fn piece(&self, at: u64, len: usize) -> io::Result<Bytes> {
         let len = self.size.saturating_sub(at).min(len as u64) as usize;
         let mut piece = vec![0; len];
@@ -321,14 +321,14 @@ impl<F: DiskFile> Stored<F> {
         Ok(Bytes::from(piece))
     }
 
-    /// The whole body. Blocks for the disk.
+    /// Reads the whole body. Blocks.
     pub(crate) fn body(&self) -> io::Result<Bytes> {
         let len = usize::try_from(self.size - self.body_from).map_err(io::Error::other)?;
         self.piece(self.body_from, len)
     }
 }
 
-/// Where a group's snapshot lies. Clones are one: who writes waits for who writes.
+/// A group's snapshot file. Clones share a lock that serializes writers.
 #[derive(Clone)]
 pub(crate) struct SnapshotFile {
     disk: AnyDisk,
@@ -337,13 +337,13 @@ pub(crate) struct SnapshotFile {
     kept: Arc<Mutex<Kept>>,
 }
 
-/// What a file's writers must know of each other. An image is encoded and written beside everything else, and openraft waits
-/// for its end neither before it has another node's snapshot installed nor when the replica stops.
+/// State shared by a file's writers. Snapshots are built in the background, and openraft does not wait for a build
+/// before it installs a received snapshot or stops the replica.
 #[derive(Default)]
 struct Kept {
-    /// What the newest one that was written or installed here is of.
+    /// The last log id of the newest snapshot written or installed through this handle.
     newest: Option<LogId>,
-    /// The replica has stopped: the file may be another's by now.
+    /// The replica has stopped, so the file may already belong to its replacement.
     closed: bool,
 }
 
@@ -366,7 +366,7 @@ impl SnapshotFile {
         }
     }
 
-    /// Where a replica that is founded here is put before its log says that it is born.
+    /// The staging file for a restored replica's snapshot, written before the WAL records the replica.
     pub(crate) fn planted(place: &SnapshotDir, group: u32, replica: u64) -> SnapshotFile {
         SnapshotFile {
             disk: place.disk.clone(),
@@ -376,8 +376,8 @@ impl SnapshotFile {
         }
     }
 
-    /// Replaces the file, unless a newer one has come meanwhile: the log is gone up to there. Gives what is there then. Blocks
-    /// for the disk. `then` comes with a new file: whoever closes waits for both.
+    /// Replaces the file, unless a newer snapshot was installed meanwhile (the log is already purged up to that one).
+    /// Returns the current snapshot. Blocks. After a replacement, `then` runs under the lock, so `close` waits for it.
     pub(crate) fn write(
         &self,
         meta: &SnapshotMeta,
@@ -396,7 +396,7 @@ impl SnapshotFile {
         Stored::open(&self.disk, &self.path)
     }
 
-    /// From here on nothing is written by this replica; returns when what is being written has been. Blocks.
+    /// Rejects further writes by this replica, and blocks until a write in progress has finished.
     pub(crate) fn close(&self) {
         self.kept.lock().closed = true;
     }
@@ -405,15 +405,15 @@ impl SnapshotFile {
         let temporary = self.path.with_extension("tmp");
         let written = fill(disk, &temporary, parts).and_then(|()| disk.rename(&temporary, &self.path));
         if let Err(error) = written {
-            // Not there perhaps; if it is, it takes room that is short now. The old snapshot is untouched.
+            // Free the temporary file's space, if it exists. The old snapshot is untouched.
             let _ = disk.remove(&temporary);
             return Err(error);
         }
         disk.sync_dir(&self.dir)
     }
 
-    /// Gives a file that came from another node, and is of `last`, this one's name. It is durable already, its name is
-    /// afterwards. `then` comes with it, as in `write`.
+    /// Installs an already synced file that covers the log up to `last`, by renaming it durably. `then` runs under the
+    /// lock, as in `write`.
     pub(crate) fn adopt(&self, stored: &Stored, last: Option<LogId>, then: impl FnOnce()) -> io::Result<()> {
         let mut kept = self.kept.lock();
         kept.open()?;
@@ -430,7 +430,7 @@ impl SnapshotFile {
         disk.sync_dir(&self.dir)
     }
 
-    /// Opens the file, if there is one. Blocks for the disk.
+    /// Opens and verifies the file, if it exists. Blocks.
     pub(crate) fn read(&self) -> io::Result<Option<(SnapshotMeta, Stored)>> {
         self.read_from(&self.disk)
     }
@@ -443,17 +443,17 @@ impl SnapshotFile {
         }
     }
 
-    /// Bytes of the file; 0 if there is none.
+    /// The file size in bytes, or 0 if there is no file.
     pub(crate) fn bytes(&self) -> u64 {
         self.disk.open(&self.path).and_then(|file| file.len()).unwrap_or(0)
     }
 
-    /// Room on its disk.
+    /// Free bytes on the snapshot's disk.
     pub(crate) fn free(&self) -> io::Result<u64> {
         self.disk.free(&self.dir)
     }
 
-    /// Deletes the file of a replica that is no more. Durable: the next replica here must never find it.
+    /// Deletes a removed replica's snapshot. The deletion is synced, because the next replica must never find the file.
     pub(crate) fn remove(&self) -> io::Result<()> {
         match self.disk.remove(&self.path) {
             Ok(()) => self.disk.sync_dir(&self.dir),
@@ -485,7 +485,7 @@ fn head(meta: &[u8], body: &[u8]) -> Vec<u8> {
     head
 }
 
-/// What a header says.
+/// The parsed file header.
 struct Head {
     meta: u32,
     crc32c: u32,
@@ -523,7 +523,7 @@ fn checksum(head: &[u8], meta: &[u8], body: &[u8]) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    //! The old one or the new one, whatever happens in between; and never a damaged one.
+    //! Snapshot replacement is atomic under any fault, and corruption is always detected.
     #![allow(clippy::unwrap_used, clippy::expect_used)]
 
     use super::{AnyDisk, Cold, HEAD, SnapshotDir, SnapshotFile, head};
@@ -544,7 +544,7 @@ mod tests {
         SnapshotFile::new(&place, 7)
     }
 
-    /// A snapshot up to `index`, with a body of its own.
+    /// Header, meta part and body of a snapshot at `index`. The body identifies the index.
     pub(super) fn parts(index: u64, len: usize) -> [Vec<u8>; 3] {
         let meta = SnapshotMeta {
             last_log_id: Some(LogId {
@@ -638,7 +638,7 @@ mod tests {
         };
         for at in 0..whole.len() {
             check(whole[..at].to_vec(), &format!("cut at {at}"));
-            // The four bytes behind the checksum mean nothing.
+            // The four padding bytes after the checksum are not covered.
             if !(HEAD - 4..HEAD).contains(&at) {
                 let mut flipped = whole.clone();
                 flipped[at] ^= 1 << (at % 8);

@@ -1,9 +1,9 @@
-//! What a group replicates: a shard of auctions, accounts and, in shard 0, the cluster map.
+//! A Raft group's replicated state: auctions, accounts, chat moderation, orders, item media and the cluster map.
 //!
-//! `State::apply` is the only writer, and it is pure: the same log gives the same state on every replica, which
-//! `State::digest` makes comparable.
+//! Log entries change it only through `State::apply`, which is deterministic. The same log gives the same state on
+//! every replica, and `State::digest` lets replicas verify that.
 //!
-//! Deliberately absent: files and sockets (`state_machine`), followers of events (`feed`).
+//! This module does no I/O. `state_machine` connects it to openraft, and `feed` publishes its events.
 
 use crate::types::{Answer, MetaCommand, Payload};
 use auction::{
@@ -13,46 +13,46 @@ use auction::{
 use placement::{ClusterMap, Origin};
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-/// Most cuts that are remembered.
+/// The number of history gaps retained.
 const CUTS_MAX: usize = 64;
-/// Lost auctions that a line names.
+/// The number of lost auctions that `Display` lists by id.
 const TOLD_MAX: usize = 20;
 
-/// Where a shard's history was cut: what came after these versions, if anything, is in no history.
+/// A history gap from a restore or unsafe recovery. Any events after these versions were lost.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Cut {
-    /// Of all feeds from then on: wall time, ms.
+    /// The feed epoch that starts at the gap: wall time in milliseconds.
     pub epoch: u64,
-    /// What the shard was founded from.
+    /// The source from which the shard was recovered.
     pub from: Origin,
-    /// Auctions that weren't over, and their versions then.
+    /// The auctions that had not closed, with their versions at the gap.
     pub auctions: BTreeMap<AuctionId, u64>,
 }
 
-/// Settled auctions that no disk could give back when their shard was founded anew. They are nothing that could be created again:
-/// whoever asks for one is told that it is lost.
+/// Settled auctions whose cold records were unreadable during an unsafe recovery. Requests for them fail as lost, and
+/// they cannot be created again.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Lost {
-    /// Which, and what each record lacked.
+    /// The lost auctions, each with its read error.
     pub auctions: BTreeMap<AuctionId, String>,
-    /// So many more, of which nobody can tell the ids.
+    /// The number of further lost auctions, whose ids are unknown.
     pub unnamed: u64,
 }
 
 impl Lost {
-    /// None is.
+    /// Whether no auction was lost.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.auctions.is_empty() && self.unnamed == 0
     }
 
-    /// How many.
+    /// The total number of lost auctions.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.auctions.len() as u64 + self.unnamed
     }
 
-    /// Whether `other` lacks all that this does, whatever was wrong with it.
+    /// Whether these losses are a subset of `other`, ignoring the reasons.
     #[must_use]
     pub(crate) fn is_within(&self, other: &Lost) -> bool {
         self.unnamed <= other.unnamed && self.auctions.keys().all(|auction| other.auctions.contains_key(auction))
@@ -75,33 +75,33 @@ impl fmt::Display for Lost {
 /// The replicated state of one group.
 #[derive(Debug)]
 pub struct State {
-    /// The auctions, their clock and their remembered verdicts. Empty in shard 0.
+    /// The auctions, with their clock and their stored verdicts. Empty in shard 0.
     pub shard: Shard,
-    /// The cluster map, in shard 0 once it is born.
+    /// The cluster map. Present only in shard 0, after bootstrap.
     pub map: Option<Arc<ClusterMap>>,
     /// Index of the newest log entry in this state.
     pub applied: u64,
-    /// The epoch of its feeds: changes only when it is founded anew.
+    /// The feed epoch, which changes only at a restore or unsafe recovery.
     pub feed_epoch: u64,
-    /// Where its history was cut, oldest first.
+    /// History gaps, oldest first.
     pub cuts: Vec<Cut>,
-    /// What a founding went on without.
+    /// Auctions dropped by an unsafe recovery.
     pub lost: Lost,
     /// Accounts.
     pub people: People,
-    /// What was said of rooms' chats.
+    /// Chat moderation settings of the auction rooms.
     pub houses: Houses,
-    /// Of sales of which anything was asked.
+    /// The orders of sold auctions. An order is stored from its first command on.
     pub orders: Orders,
-    /// Items' pictures and films.
+    /// Item images and videos.
     pub galleries: Galleries,
 }
 
-/// The epoch of a shard that was never founded anew.
+/// The feed epoch of a shard that was never restored.
 pub const FIRST_EPOCH: u64 = 1;
 
 impl State {
-    /// A state before its first entry.
+    /// The empty state, before the first entry.
     #[must_use]
     pub fn new(limits: auction::Limits) -> State {
         State {
@@ -118,8 +118,8 @@ impl State {
         }
     }
 
-    /// The shard goes on from here in another epoch: offsets of before mean nothing any more. `at_ms` is wall time, so that
-    /// two foundings from one backup can't be taken for each other.
+    /// Records a history gap and starts a new feed epoch, which invalidates earlier offsets. `at_ms` is wall time, so
+    /// that two restores from the same backup get different epochs.
     pub fn cut(&mut self, from: Origin, at_ms: u64) {
         self.feed_epoch = at_ms.max(self.feed_epoch + 1);
         let going_on = self
@@ -137,7 +137,7 @@ impl State {
         self.cuts.push(cut);
     }
 
-    /// An auction as its shard shows it, with where its history was cut: epochs, and its version then.
+    /// Adds the history gaps that affect an auction to its view, as pairs of epoch and version.
     pub(crate) fn with_cuts(&self, view: AuctionView) -> AuctionView {
         let cut = |cut: &Cut| Some((cut.epoch, *cut.auctions.get(&view.id)?));
         let cuts = self.cuts.iter().filter_map(cut).collect();
@@ -173,7 +173,7 @@ impl State {
         }
     }
 
-    /// Drafts that an entry deleted take their pictures and films along.
+    /// Abandons the item media of the drafts that `entry` deleted.
     fn abandon_goods(&mut self, entry: &Entry, applied: &Applied) {
         let Applied::Done(done) = applied else { return };
         for (Stamped { command, .. }, verdict) in entry.commands.iter().zip(&done.verdicts) {
@@ -204,7 +204,7 @@ impl State {
         }
     }
 
-    /// A fingerprint of all that is replicated: equal on replicas that applied the same log.
+    /// A digest of the replicated state. It is equal on replicas that applied the same log.
     #[must_use]
     pub fn digest(&self) -> [u8; 32] {
         let mut digest = self.shard.digest();
@@ -214,12 +214,12 @@ impl State {
                 digest[i] ^= byte;
             }
         }
-        // Nothing for a shard that was never founded anew: digests of builds that knew of no epochs are the same.
+        // Zero in the first epoch, so that the digest matches that of builds without epochs.
         let epoch = self.feed_epoch ^ FIRST_EPOCH;
         for (i, byte) in epoch.to_le_bytes().iter().enumerate() {
             digest[16 + i] ^= byte;
         }
-        // Nothing where nobody has an account, in the same way.
+        // Likewise, an empty table leaves the digest unchanged.
         let (people, houses) = (self.people.digest(), self.houses.digest());
         for more in [people, houses, self.orders.digest(), self.galleries.digest()] {
             digest.iter_mut().zip(more).for_each(|(byte, more)| *byte ^= more);

@@ -1,14 +1,14 @@
-//! Applying: the committed log becomes state, events and answers.
+//! openraft's state machine: applies committed entries, publishes their events, and builds and installs snapshots.
 //!
 //! ```text
-//!   openraft --entries--> apply: write lock { State::apply, Feed::publish } --> answer to the proposer, if it is here
+//!   openraft --entries--> apply: write lock { State::apply, Feed::publish } --> response to a local proposer
 //!                           '--> heard_top, applied index, cluster map: watched by readers and the host
 //! ```
 //!
-//! `Replica` is what the rest of the node may see of a group between two entries: it is shared with the proposer (through
-//! `port::Log`), with readers and with followers. Only this file writes to it.
+//! `Replica` is the applied state that the rest of the node sees between entries. It is shared with the proposer
+//! (through `port::Log`), readers and feed subscribers. Only this module applies entries to it.
 //!
-//! Deliberately absent: rules (`State`, `auction`), and any decision of when to make a snapshot (`janitor`).
+//! The business rules are in `State` and `auction`. `janitor` decides when to take a snapshot.
 
 use crate::{
     behind::Remembered,
@@ -38,29 +38,28 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// Room that a snapshot leaves to the log.
+/// Disk space that a snapshot must leave free for the WAL.
 const ROOM_LEFT: u64 = 1024 * 1024;
-/// Commands that are applied in one go, some tenths of a millisecond. A node that starts goes through its log since the last
-/// snapshots, for seconds if it is long: whatever else runs on the same threads (votes, signs of life, other shards) must get its
-/// turns all the same.
+/// Commands to apply before yielding to the runtime, a few tenths of a millisecond of work. Replaying a long log at
+/// startup takes seconds, and must not starve votes, heartbeats and other shards on the same threads.
 const TURN: usize = 256;
 
-/// A group's state and what hangs on it.
+/// A group's applied state, with its feed, watchers and cold store.
 pub(crate) struct Replica {
     pub(crate) state: RwLock<State>,
     pub(crate) feed: Feed,
-    /// Index of the newest applied entry; changes wake readers that wait for a version.
+    /// The last applied index. Changes wake readers that wait for a version.
     pub(crate) applied: watch::Sender<u64>,
     /// The cluster map, if this is shard 0.
     pub(crate) map: watch::Sender<Option<Arc<ClusterMap>>>,
     pub(crate) heard_top: Mutex<Instant>,
-    /// Digests of the state at places where all replicas take one.
+    /// Periodic state digests for the consistency check between replicas.
     pub(crate) marks: Mutex<Marks>,
-    /// Whose lanes were behind when offices were taken.
+    /// The auctions whose queues had a backlog at a leader change.
     pub(crate) behind: Mutex<Remembered>,
-    /// What the state has paged out.
+    /// The auctions paged out of `state`.
     pub(crate) cold: Arc<ColdStore>,
-    /// Damage that ended it: an entry names what can't be read here. This replica's loss, not its node's.
+    /// The corruption error that stopped this replica. The node's other replicas keep running.
     pub(crate) hurt: OnceLock<String>,
 }
 
@@ -88,12 +87,12 @@ pub(crate) struct StateMachine {
     limits: Limits,
     applied: Option<LogId>,
     membership: StoredMembership,
-    /// Commands applied since others had their turn.
+    /// Commands applied since the last yield.
     turn: usize,
 }
 
 impl StateMachine {
-    /// The state machine as of the group's snapshot file, with what `cold` keeps of it. Blocks for the disk.
+    /// Restores the state machine from the group's snapshot file, if there is one. Blocks.
     pub(crate) fn open(log: LogStore, file: SnapshotFile, limits: Limits, cold: ColdStore) -> io::Result<StateMachine> {
         let (state, applied, membership) = match file.read()? {
             Some((meta, stored)) => (
@@ -118,14 +117,14 @@ impl StateMachine {
         self.replica.clone()
     }
 
-    /// Damage ends this replica, and not its node.
+    /// Records a corruption error, so that only this replica stops and not the whole node.
     fn is_hurt(&self, error: &io::Error) {
         if error.kind() == io::ErrorKind::InvalidData {
             let _ = self.replica.hurt.set(error.to_string());
         }
     }
 
-    /// Brings back what an entry names and isn't in memory, for as long as it is applied.
+    /// Loads the cold auctions that an entry refers to. `send_away` evicts them again after it is applied.
     async fn page_in(&self, cold: Vec<u64>) -> Result<(), io::Error> {
         let store = self.replica.cold.clone();
         #[cfg(feature = "sim")]
@@ -147,7 +146,7 @@ impl StateMachine {
         drop(gone);
     }
 
-    /// Lets others have their turn, now and then.
+    /// Yields to the runtime every `TURN` commands.
     async fn take_turns(&mut self, entry: &LogEntry) {
         let commands = if let LogPayload::Normal(logged) = &entry.payload
             && let Payload::Entry { entry, .. } = logged.payload()
@@ -163,7 +162,7 @@ impl StateMachine {
         }
     }
 
-    /// Applies an entry, unless it names what isn't in memory: then nothing has happened.
+    /// Applies an entry. If it refers to cold auctions, changes nothing and returns their numbers.
     fn apply_one(&mut self, entry: &LogEntry) -> Result<Answer, Missing> {
         let LogEntry { log_id, payload } = entry;
         let answer = match payload {
@@ -186,7 +185,7 @@ impl StateMachine {
 
     fn apply_payload(&self, index: u64, payload: &Payload) -> Result<Answer, Missing> {
         let mut state = self.replica.state.write();
-        // Under the lock that the pager takes, too: what is here now is here until the entry is applied.
+        // The pager takes the same lock, so no auction can be paged out between this check and the apply.
         let cold = self.replica.named(&state, payload);
         if !cold.is_empty() {
             return Err(Missing(cold));
@@ -195,7 +194,7 @@ impl StateMachine {
         let answer = state.apply(payload);
         state.applied = index;
         if state.shard.top() != top {
-            // An entry that is gone from memory was covered by a snapshot: then nobody waits for this moment.
+            // If the entry has left the log, a snapshot covers it and its arrival time no longer matters.
             let heard = self.log.heard(index).unwrap_or_else(Instant::now);
             *self.replica.heard_top.lock() = heard;
         }
@@ -221,10 +220,10 @@ impl StateMachine {
     }
 }
 
-/// Settled auctions that an entry names and that aren't in memory, by number.
+/// The record numbers of the cold auctions that must be paged in before an entry can be applied.
 struct Missing(Vec<u64>);
 
-/// A span under the trace of whoever sent a command: it goes on here, whatever replica this is.
+/// Starts a span that continues the trace of a command's sender, on whichever replica applies it.
 fn publish_span(trace: TraceContext) -> tracing::Span {
     use opentelemetry::trace::{SpanContext, SpanId, TraceContextExt, TraceFlags, TraceId, TraceState};
     use tracing_opentelemetry::OpenTelemetrySpanExt;
@@ -236,7 +235,7 @@ fn publish_span(trace: TraceContext) -> tracing::Span {
         TraceState::default(),
     );
     let span = tracing::info_span!("feed.publish");
-    // Fails only where no exporter listens: then there is no trace to go on with.
+    // Fails only if no exporter is configured, and then there is no trace to continue.
     let _ = span.set_parent(opentelemetry::Context::new().with_remote_span_context(parent));
     span
 }
@@ -269,7 +268,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             self.send_away(guests);
             if index.is_multiple_of(marks::EVERY) {
                 let digest = self.replica.state.read().digest();
-                // A state that diverged ends the replica: nothing that it says is true.
+                // A diverged replica must stop, because its state cannot be trusted.
                 self.replica
                     .marks
                     .lock()
@@ -285,7 +284,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
-        // A snapshot that finds no room would stop the replica; one that isn't made now is made when there is room.
+        // A snapshot that fills the disk would stop the replica, so postpone it until there is space.
         let need = 2 * self.file.bytes() + self.log.bytes() + ROOM_LEFT;
         let room = self.file.free().unwrap_or(u64::MAX);
         if !force && room < need {
@@ -313,9 +312,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let cold = self.replica.cold.clone();
         let state = blocking(move || {
             let state = snapshot::decode(snapshot.0.body()?, limits)?;
-            // They came before it: a snapshot is worth nothing without what it leaves out.
+            // The cold records are sent first, and the snapshot is unusable without them.
             cold.holds(&state.shard.cold())?;
-            // openraft doesn't wait for this when the replica stops: then all these names are its successor's.
+            // openraft does not wait for this on shutdown, after which the files belong to the next replica.
             file.adopt(&snapshot.0, applied, || cold.succeed())?;
             Ok(state)
         })
@@ -347,7 +346,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
 type Snapshot1 = openraft::type_config::alias::SnapshotOf<TypeConfig, SnapshotData>;
 
-/// Encodes and stores an image that was taken between two entries.
+/// Encodes and writes a copy of the state that was taken between two entries.
 pub(crate) struct Builder {
     image: Option<Image>,
     meta: SnapshotMeta,
@@ -367,14 +366,15 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
             let cold = image.cold();
             let body = image.encode();
             file.write(&meta, &cold, &body, || {
-                // A replica that was fed by the log alone never takes in a snapshot that would end its predecessor's files.
+                // A replica that caught up from the log never installs a snapshot, so delete its predecessor's files
+                // here.
                 if cold.count > 0 {
                     store.succeed();
                 }
             })
         })
         .await?;
-        // Its own, or a newer one that was installed meanwhile.
+        // This is the snapshot just built, or a newer one that was installed meanwhile.
         Ok(Snapshot {
             meta,
             snapshot: SnapshotData(Arc::new(stored)),
@@ -382,9 +382,9 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     }
 }
 
-/// Runs what waits for the disk where it may block.
+/// Runs disk I/O on the blocking thread pool.
 pub(crate) async fn blocking<T: Send + 'static>(f: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
-    // A simulated disk answers at once, and a thread would bring the real world's timing in.
+    // A simulated disk never blocks, and a real thread would make the run nondeterministic.
     #[cfg(feature = "sim")]
     if crate::sim::running() {
         return f();

@@ -1,12 +1,12 @@
-//! The types of our Raft groups: what is logged, what applying answers, and openraft's names bound to them.
+//! The openraft type configuration: log entry payloads, apply responses and type aliases.
 //!
-//! A payload is encoded once, by the leader that proposes it, and those bytes then go to the own disk and to every
-//! follower's: `Logged` carries the value and its bytes together. Nothing of openraft's is ever serialized by openraft.
+//! The proposing leader encodes a payload once, and the same bytes go to its own WAL and to every follower. `Logged`
+//! carries the value and its bytes together. openraft's own serialization is never used.
 //!
-//! A replica's id is apart from its node's: it is fresh for each placement of a shard and never used twice, since a
-//! wiped replica that came back under its old id could vote twice.
+//! A Raft node id is a replica id, distinct from the id of the node that hosts it. Each placement of a shard gets a new
+//! one and ids are never reused, because a wiped replica that returned under its old id could vote twice in a term.
 //!
-//! Deliberately absent: conversions. Domain to wire is `codec`'s, openraft to wire is `wire`'s.
+//! `codec` converts domain types to protobuf, and `wire` converts openraft's types.
 
 use auction::{Applied, Entry, goods, house, order, people};
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use openraft::{impls, type_config::alias};
 use placement::{ClusterMap, NodeId};
 use std::{fmt, sync::Arc};
 
-/// The W3C trace context of a command's sender: carried through the log so that a trace goes on wherever it is applied.
+/// The W3C trace context of a command's sender. It is logged so that the trace continues on every replica.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TraceContext {
     /// 128-bit trace id.
@@ -25,27 +25,27 @@ pub struct TraceContext {
     pub flags: u8,
 }
 
-/// What one log entry of a group says.
+/// The application payload of one Raft log entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Payload {
-    /// An entry of the shard's clock and commands.
+    /// An advance of the shard clock, with a batch of auction commands.
     Entry {
         /// For `auction::Shard::apply`.
         entry: Arc<Entry>,
-        /// By place in `entry.commands`, rising: the traces of those commands that are sampled.
+        /// The trace contexts of the sampled commands, by ascending position in `entry.commands`.
         traces: Vec<(u32, TraceContext)>,
     },
     /// A change of the cluster map (shard 0 only).
     Meta(MetaCommand),
-    /// From here on auctions of the shard go live with these rules.
+    /// Raises the rules version with which the shard's auctions go live from now on.
     Rules(u32),
-    /// Something is asked of an account.
+    /// An account command.
     Person(people::Ask),
-    /// Something is said of a room's chat.
+    /// A chat moderation command.
     House(house::Ask),
-    /// Something is asked of a sale's order.
+    /// An order command.
     Order(order::Ask),
-    /// Something is asked of an item's pictures and films.
+    /// An item media command.
     Goods(goods::Ask),
 }
 
@@ -63,14 +63,14 @@ impl Payload {
 /// A change of shard 0's state.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum MetaCommand {
-    /// Stores `map` if the stored map's epoch is `expected` (0: there is none yet).
+    /// Compare-and-set on the map's epoch: stores `map` if the current epoch is `expected` (0 if there is no map).
     StoreMap {
         /// The epoch that the sender saw.
         expected: u64,
         /// The new map; its epoch is `expected + 1`.
         map: Box<ClusterMap>,
     },
-    /// Stores `map` if there is one whose steering is at version `expected`: how everything after birth is written.
+    /// Compare-and-set on the map's rebalance state (`steering`) version. Used for every update after bootstrap.
     Steer {
         /// The version that the sender saw.
         expected: u64,
@@ -79,27 +79,27 @@ pub enum MetaCommand {
     },
 }
 
-/// What applying a log entry answers to its proposer.
+/// The result of applying a log entry, returned to its proposer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Answer {
-    /// A blank or a membership entry: nothing of ours.
+    /// No result: the entry was blank, a membership change or a rules change.
     Nothing,
-    /// A shard's entry.
+    /// The result of a batch of auction commands.
     Entry(Arc<Applied>),
-    /// A meta command: the map's epoch now, and whether the command did it.
+    /// The result of a meta command.
     Meta {
         /// The stored map's epoch.
         epoch: u64,
         /// Whether the compare-and-set succeeded.
         stored: bool,
     },
-    /// What was told of an account.
+    /// The result of an account command.
     Person(people::Told),
-    /// What holds in a room from now on.
+    /// The result of a chat moderation command.
     House(house::Ruled),
-    /// How an order stands.
+    /// The result of an order command.
     Order(order::Ordered),
-    /// An item's pictures and films.
+    /// The result of an item media command.
     Goods(goods::Shown),
 }
 
@@ -122,12 +122,12 @@ impl fmt::Display for Answer {
 pub struct Logged(Arc<(Payload, Bytes)>);
 
 impl Logged {
-    /// Binds a payload to its encoding, which `codec` makes.
+    /// Pairs a payload with its encoding from `codec`.
     pub(crate) fn new(payload: Payload, bytes: Bytes) -> Logged {
         Logged(Arc::new((payload, bytes)))
     }
 
-    /// What it says.
+    /// The decoded payload.
     #[must_use]
     pub fn payload(&self) -> &Payload {
         &self.0.0
@@ -178,12 +178,12 @@ impl fmt::Display for Logged {
     }
 }
 
-/// Where a replica is: its node. The node's address is in the cluster map, since it may change.
+/// The id of the node that hosts a replica. The node's address can change, so it is kept in the cluster map.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Home(pub u64);
 
 impl Home {
-    /// As the cluster map's word.
+    /// Converts it to the cluster map's `NodeId`.
     #[must_use]
     pub fn node(self) -> NodeId {
         NodeId(self.0)
@@ -191,7 +191,7 @@ impl Home {
 }
 
 openraft::declare_raft_types!(
-    /// Our groups, to openraft.
+    /// The openraft type configuration of all our groups.
     pub TypeConfig:
         D = Logged,
         R = Answer,
@@ -199,22 +199,22 @@ openraft::declare_raft_types!(
         Node = Home,
 );
 
-/// A term and its leader's replica.
+/// A term and the replica id of its leader.
 pub type LeaderId = impls::leader_id_adv::LeaderId<u64, u64>;
 /// A vote.
 pub type Vote = alias::VoteOf<TypeConfig>;
-/// A place in a group's log.
+/// A log entry's id: leader id and index.
 pub type LogId = alias::LogIdOf<TypeConfig>;
 /// One log entry.
 pub type LogEntry = alias::EntryOf<TypeConfig>;
-/// What a log entry holds.
+/// A log entry's contents: blank, membership or application payload.
 pub type LogPayload = openraft::EntryPayload<Logged, u64, Home>;
-/// A group's members and the log id that made them so.
+/// A group's membership and the id of the entry that set it.
 pub type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
 /// A group's members.
 pub type Membership = openraft::Membership<u64, Home>;
-/// What a snapshot is of.
+/// A snapshot's last log id and membership.
 pub type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
-/// A snapshot as it is handed about: its file, whole and held open. Cheap to clone.
+/// A snapshot as openraft passes it around: an open, verified file. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct SnapshotData(pub(crate) Arc<crate::snapshot::Stored>);

@@ -1,22 +1,22 @@
-//! Which versions there are of what nodes say to each other, log and judge by, and which of them may be used now.
+//! The cluster version, which gates new protocol features, log formats and auction rules during a rolling upgrade.
 //!
 //! ```text
-//!   a build knows 1..=NEWEST         a roll: nodes restart one by one with a newer build; nothing new is used yet
-//!   cluster_version, in shard 0      raised by an operator, once every node's build knows it; no way back
-//!        '--> each leader: log entries in that version's form; Rules{…} logged once in each shard
-//!        '--> each node:   DIR/format, so that an old build refuses the folder
-//!                          pulses: an old build that comes back stops itself, and isn't heard
+//!   a build supports 1..=NEWEST      rolling upgrade: nodes restart with a newer build, but use nothing new yet
+//!   cluster_version, in shard 0      raised by an operator once every node supports it; irreversible
+//!        '--> each leader: writes entries in that version's format, and logs Rules{…} once per shard
+//!        '--> each node:   writes DIR/format, so that an old build refuses the data directory
+//!                          heartbeats: an old build that rejoins stops itself, and its peers ignore it
 //! ```
 //!
-//! Why one number for all: an operator decides once, and a test needs to try one step, not every mixture. Why not by
-//! itself: until it is raised, going back to the old build is a restart; the one who rolls knows when that is no longer
-//! wanted. Why rules are in the log, too: a replica must judge an entry by the rules that held *there*, when it replays it a
-//! month later, and not by those of the day.
+//! One number covers everything, so that an operator decides once and tests cover one step instead of every
+//! combination. It is not raised automatically, because until then a rollback is just a restart, and only the operator
+//! knows when that is no longer needed. Rules versions are logged so that a later replay applies each entry under the
+//! rules that were in force at its position.
 //!
-//! A newer field on the wire that may be overlooked needs no version: readers skip what they don't know. What must not be
-//! overlooked (an entry's form, rules, a step of a move) is refused by `codec` with `[version_newer]`.
+//! A new protobuf field that is safe to ignore needs no version, because readers skip unknown fields. `codec` rejects
+//! anything that must not be ignored (an entry format, a rules version, a step of a move) with `[version_newer]`.
 //!
-//! Deliberately absent: reading of forms (`codec`), the check that every build knows a version (`host::steer`).
+//! `host::steer` checks that every node supports a version before it is raised.
 
 use crate::{
     group::Group,
@@ -38,25 +38,25 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// The newest cluster version that this build knows. With the feature `next` it knows one more, to try a roll with.
+/// The newest cluster version that this build supports. The `next` feature adds one, for testing rolling upgrades.
 pub const NEWEST: u32 = if cfg!(feature = "next") { 5 } else { 4 };
-/// The first in which there are accounts.
+/// The first cluster version with accounts.
 pub(crate) const PEOPLE: u32 = 3;
-/// The first in which there are orders, and accounts remember auctions.
+/// The first cluster version with orders, and in which accounts track their auctions.
 pub(crate) const ORDERS: u32 = 4;
-/// The newest form of log entries that this build reads.
+/// The newest log entry format that this build reads.
 pub(crate) const FORMAT: u32 = if cfg!(feature = "next") { 2 } else { 1 };
-/// What this build calls itself.
+/// This build's version string.
 pub const BUILD: &str = if cfg!(feature = "next") {
     concat!(env!("CARGO_PKG_VERSION"), "-next")
 } else {
     env!("CARGO_PKG_VERSION")
 };
 
-/// Before rules that could not be logged are tried again.
+/// Retry delay after a rules change could not be logged.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// The form of entries of a cluster version.
+/// The log entry format of a cluster version.
 fn format_of(version: u32) -> u32 {
     match version {
         0..5 => 1,
@@ -64,7 +64,7 @@ fn format_of(version: u32) -> u32 {
     }
 }
 
-/// The rules of a cluster version.
+/// The auction rules version of a cluster version.
 fn rules_of(version: u32) -> u32 {
     match version {
         0..2 => 1,
@@ -74,13 +74,13 @@ fn rules_of(version: u32) -> u32 {
     }
 }
 
-/// The cluster's version, as this node knows it.
+/// The active cluster version, as this node knows it.
 pub(crate) struct Agreed {
-    /// 0: no map yet.
+    /// 0 until the node has a cluster map.
     version: AtomicU32,
-    /// Old builds that were told of already.
+    /// Outdated nodes that have already been logged.
     told: Mutex<BTreeSet<NodeId>>,
-    /// Told why this node must stop.
+    /// Receives the reason when this node must stop.
     failed: watch::Sender<Option<String>>,
 }
 
@@ -93,22 +93,22 @@ impl Agreed {
         }
     }
 
-    /// The map says so.
+    /// Adopts the version from the cluster map. It never decreases.
     pub(crate) fn take(&self, version: u32) {
         self.version.fetch_max(version.max(1), Ordering::Release);
     }
 
-    /// The cluster's version; 0: this node has no map.
+    /// The cluster version, or 0 if this node has no map yet.
     pub(crate) fn version(&self) -> u32 {
         self.version.load(Ordering::Acquire)
     }
 
-    /// In which form entries are written.
+    /// The format in which log entries are written.
     pub(crate) fn format(&self) -> u32 {
         format_of(self.version())
     }
 
-    /// Whether a peer is to be heard, by what its pulse says: the cluster's version, and the newest that its build knows.
+    /// Whether to accept a peer, given the versions in its heartbeat. Stops this node if `cluster` exceeds `NEWEST`.
     pub(crate) fn hears(&self, node: NodeId, cluster: u32, newest: u32) -> bool {
         if cluster > NEWEST {
             let why = format!(
@@ -135,7 +135,7 @@ impl Agreed {
     }
 }
 
-/// Refuses a folder that a newer version of the cluster has written to.
+/// Rejects a data directory that was written at a cluster version newer than this build supports.
 pub(crate) fn check_folder(disk: &impl Disk, dir: &Path) -> io::Result<Result<(), String>> {
     let bytes = match disk.read(&dir.join("format")) {
         Ok(bytes) => bytes,
@@ -152,7 +152,7 @@ pub(crate) fn check_folder(disk: &impl Disk, dir: &Path) -> io::Result<Result<()
     })
 }
 
-/// Marks the folder as written to by a version. Durable before anything of that version is.
+/// Durably records `version` in the data directory. Must precede any write that uses that version.
 pub(crate) fn mark_folder(disk: &impl Disk, dir: &Path, version: u32) -> io::Result<()> {
     if version <= 1 {
         return Ok(());
@@ -160,7 +160,7 @@ pub(crate) fn mark_folder(disk: &impl Disk, dir: &Path, version: u32) -> io::Res
     replace_file(disk, dir, "format", format!("{version}\n").as_bytes())
 }
 
-/// Logs the cluster version's rules in each shard that is led here and doesn't have them. Runs until it is aborted.
+/// Logs the cluster version's rules in each shard that this node leads and that lacks them. Runs until aborted.
 pub(crate) async fn raise_rules(
     groups: impl Fn() -> Vec<Arc<Group>>,
     mut maps: watch::Receiver<Arc<ClusterMap>>,
@@ -178,7 +178,7 @@ pub(crate) async fn raise_rules(
     }
 }
 
-/// True: all that are led here have them.
+/// Returns whether every shard that this node leads now has `rules`.
 async fn raise_all(groups: Vec<Arc<Group>>, rules: u32) -> bool {
     let mut done = true;
     for group in groups {
@@ -188,7 +188,7 @@ async fn raise_all(groups: Vec<Arc<Group>>, rules: u32) -> bool {
         }
         match group.decree(known.term, Payload::Rules(rules)).await {
             Ok(Answer::Nothing) => tracing::info!(shard = group.shard.0, rules, "new rules"),
-            // Another leads, or nobody knows: whoever leads then sees to it.
+            // Leadership changed or the outcome is unknown. The current leader will retry.
             Ok(_) | Err(_) => done = false,
         }
     }
@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn an_old_build_is_not_heard_and_stops_itself() {
-        // our version | a pulse's cluster version and newest | heard | we stop
+        // (our version, peer's cluster version, peer's newest version, peer accepted, we stop)
         let table = [
             (0, 0, 0, true, false),
             (1, 1, 1, true, false),

@@ -1,39 +1,38 @@
-//! The write-ahead log of a node: one for all its groups, so that all of them share each `fdatasync`.
+//! The node's write-ahead log (WAL), shared by all its Raft groups, with group commit.
 //!
-//! A bid is acknowledged when a majority has fsynced it, so what a commit costs is mostly what an fsync costs. With one
-//! log per group, sixteen busy groups make sixteen fsyncs where one would do (measured: a third of the throughput). So
-//! every group's entries, votes, truncations and purges go as records into one file after the other, and one thread
-//! writes whatever has gathered while the disk was busy as one *batch*, with one `fdatasync`, then answers all of it.
+//! A bid is acknowledged once a majority has fsynced it, so fsync dominates the cost of a commit. With one log per
+//! group, sixteen busy groups need sixteen fsyncs instead of one (measured: a third of the throughput). Here the
+//! entries, votes, truncations and purges of all groups are records in one sequence of segment files. A writer thread
+//! takes whatever queued up during the previous write as one *batch*, calls `fdatasync` once and acknowledges the
+//! batch.
 //!
 //! ```text
 //!   group 0 --.                 .-------- writer thread --------.
 //!   group 1 ---+--> queue --> batch --> pwrite --> fdatasync --> done(Ok) for every write of the batch
 //!   group 7 --'                 |
-//!                               '--> segment full: seal it, take the prepared one, write the checkpoint
+//!                               '--> segment full: write its footer, take the preallocated file, write a checkpoint
 //!                                       ^
-//!                 preparer thread ------'  zero-fills the next file, so that no commit grows one
+//!                 preparer thread ------'  zero-fills the next file, so that a commit never extends one
 //! ```
 //!
-//! **What is on disk** is described byte by byte in `record`. **Recovery** (`recover`) replays all segments in order and
-//! gives every record to its group. A batch that was being written when the process died may be torn (`scan`): nobody was
-//! promised anything of it, so it is cut. Damage *before* it touches what was promised. It is pinned to the groups that it
-//! hurts (`proof`): their replicas stop, and come back under fresh ids, while the others go on. Where that can't be proved,
-//! the node refuses to start.
+//! **Recovery** (`recover`) replays the segments in order and passes each record (see `record` for the format) to its
+//! group. The last batch may be a torn write (`scan`). It was never acknowledged, so it is truncated. Anything
+//! unreadable before it is corruption, which `proof` attributes to groups: their replicas stop and are rebuilt under
+//! new ids, while the other groups continue. If the corruption cannot be attributed, the node refuses to start.
 //!
-//! **Space.** Each new segment begins with a checkpoint of every group's small state (`ledger`), so the oldest segment is
-//! needed only for entries that are still alive in it. It goes when there are none. A group that is idle would keep its
-//! first segment for ever; `log_store` rewrites such a group's few entries (`Op::rewrite`), and asks those with many for a
-//! snapshot. A disk that fills up is told of early, and the next segments lie ready, even when it is full (`space`).
+//! **Space.** Each segment starts with a checkpoint of every group's metadata (`ledger`), so the oldest segment is
+//! deleted as soon as it holds no live entries. An idle group would pin it forever, so compaction rewrites a short log
+//! at the tail (`Op::rewrite`) and snapshots a long one. `space` reports low disk space early, and reserve segments
+//! keep the log writable for a while on a full disk.
 //!
-//! **A failed fsync is final.** What the kernel then holds for the file is unknown, and a second fsync may say 'done' for
-//! pages that it dropped. So the first error stops the log: all waiting writes fail, `failed` tells the host, and the
-//! node must restart from what the disk really has.
+//! **A failed fsync is fatal.** The kernel may have dropped the dirty pages, so a retry could falsely report success.
+//! The first error stops the log: pending writes fail, `failed` notifies the host, and the node must restart and
+//! recover.
 //!
-//! **A disk that lies** is what the tests are about: they put one under the log (`disk`), which tears, flips, swaps, fills
-//! up and dies at every byte.
+//! Tests inject torn writes, bit flips, misplaced blocks, a full disk and crashes at any byte through `disk`.
 //!
-//! Deliberately absent: reading back (entries alive are in memory, in `log_store`), compression, any knowledge of what a
-//! payload means beyond an entry's index.
+//! The WAL is read only at startup, because `log_store` keeps live entries in memory. Payloads are not compressed, and
+//! are opaque here except for an entry's index.
 
 pub mod bench;
 pub(crate) mod disk;
@@ -66,24 +65,24 @@ use space::Space;
 use std::{collections::BTreeMap, io, path::Path, sync::Arc, thread::JoinHandle, time::Duration};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
-/// The log on disk.
+/// WAL settings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Options {
     /// Size of a segment file.
     pub segment_bytes: u64,
-    /// Segments on disk above which the oldest is made free: its groups rewrite what they need of it, or make snapshots.
+    /// Segment count above which the groups that pin the oldest segment must rewrite their entries or take a snapshot.
     pub segments_soft: usize,
-    /// Writes that wait for the disk; beyond that, writers wait too.
+    /// Capacity of the write queue. A full queue applies backpressure to callers.
     pub queue: usize,
-    /// Bytes of one batch: more goes into the next.
+    /// Size limit of a batch. Further writes go into the next one.
     pub batch_bytes: usize,
-    /// Bytes between tallies: damage in the last of them, before a crash, can't be pinned to its groups.
+    /// Bytes between tallies (per-group record counts). Corruption after the last tally cannot be attributed to groups.
     pub tally_bytes: u64,
     /// Zero-fill the next segment in the background, so that commits never grow a file.
     pub preallocate: bool,
-    /// Segments laid by, with `preallocate`, for when the disk is full.
+    /// Spare segments kept for when the disk is full. Requires `preallocate`.
     pub reserve_segments: usize,
-    /// Free bytes on the disk below which bids should be refused (`Pressure::Low`).
+    /// Free space below which the WAL reports `Pressure::Low`.
     pub low_water_bytes: u64,
 }
 
@@ -102,18 +101,18 @@ impl Default for Options {
     }
 }
 
-/// Whether any segment lies in `dir`.
+/// Whether `dir` contains any segment.
 pub(crate) fn exists(dir: &Path) -> bool {
     segment::list(&Os, dir).is_ok_and(|segments| !segments.is_empty())
 }
 
-/// Told when the batch of a write is on disk, or that it never will be.
+/// Completion callback of a write, called once its batch is durable or has failed.
 pub(crate) type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// Records that are written together, in order.
 pub(crate) struct Op {
     pub(crate) records: Vec<Record>,
-    /// These records are all that is alive of this group: older copies are not needed any more.
+    /// Marks `records` as all live entries of this group, which unpins the older segments that hold them.
     pub(crate) rewrite: Option<u32>,
     pub(crate) done: Option<Done>,
 }
@@ -128,11 +127,11 @@ impl Op {
     }
 }
 
-/// What waits for the writer. The lock is held for a push or a swap, never over I/O.
+/// Pending writes. The lock is never held during I/O.
 #[derive(Default)]
 struct Queue {
     ops: Vec<(Op, Option<OwnedSemaphorePermit>)>,
-    /// The newest commit of each group: worth keeping, not worth an fsync. Goes with the next batch.
+    /// Each group's latest commit record. It goes with the next batch and does not trigger an fsync of its own.
     lazy: BTreeMap<u32, Record>,
     closed: bool,
 }
@@ -140,12 +139,12 @@ struct Queue {
 struct Shared {
     queue: Mutex<Queue>,
     wake: Condvar,
-    /// The same, for a writer that is a task.
+    /// Replaces `wake` when the writer runs as a task.
     #[cfg(feature = "sim")]
     wake_task: tokio::sync::Notify,
     room: Arc<Semaphore>,
     failed: watch::Sender<Option<String>>,
-    /// Groups with living entries in the oldest segment, if there are more segments than `segments_soft`.
+    /// Groups with live entries in the oldest segment, if there are more segments than `segments_soft`.
     pinned: Mutex<Vec<u32>>,
     space: Arc<Space>,
 }
@@ -158,23 +157,23 @@ impl Shared {
     }
 }
 
-/// The way to the log. Cheap to clone; the writer thread lives until `close`.
+/// A handle to the WAL. Cheap to clone; the writer thread runs until `close`.
 #[derive(Clone)]
 pub(crate) struct Wal {
     shared: Arc<Shared>,
     thread: Arc<Mutex<Option<JoinHandle<()>>>>,
 }
 
-/// Room in the queue for one `Op`, gone when its batch is done.
+/// A permit for one `Op` in the write queue, released when the writer dequeues it.
 pub(crate) struct Room(OwnedSemaphorePermit);
 
 impl Wal {
-    /// Recovers what lies in `dir`, giving each record to `visit`, and starts the writer.
+    /// Recovers the WAL in `dir`, passing each record to `visit`, and starts the writer.
     pub(crate) fn open(dir: &Path, options: Options, visit: &mut recover::Visit<'_>) -> Result<Wal, WalError> {
         Wal::open_on(Os, dir, options, visit)
     }
 
-    /// The same on any disk.
+    /// Like `open`, on the given disk.
     pub(crate) fn open_on<D: Disk>(
         disk: D,
         dir: &Path,
@@ -196,7 +195,7 @@ impl Wal {
         })
     }
 
-    /// The same in a simulated world: the writer is a task, and an fsync takes as long as the disk says.
+    /// Like `open`, for simulations: the writer is a task, and the disk sets the fsync latency.
     #[cfg(feature = "sim")]
     pub(crate) fn open_as_task(
         disk: lag_disk::LagDisk,
@@ -235,7 +234,7 @@ impl Wal {
         Ok((writer, shared))
     }
 
-    /// Waits until the queue has room for one more write.
+    /// Waits for a free slot in the write queue.
     pub(crate) async fn room(&self) -> io::Result<Room> {
         match self.shared.room.clone().acquire_owned().await {
             Ok(permit) => Ok(Room(permit)),
@@ -243,7 +242,7 @@ impl Wal {
         }
     }
 
-    /// Queues a write. Order of calls is order on disk.
+    /// Queues a write. Writes reach the disk in call order.
     pub(crate) fn push(&self, room: Room, op: Op) {
         let mut queue = self.shared.queue.lock();
         if queue.closed {
@@ -256,12 +255,12 @@ impl Wal {
         self.shared.wake();
     }
 
-    /// Keeps a group's newest commit, to go with the next batch.
+    /// Replaces a group's pending commit record, which is written with the next batch.
     pub(crate) fn push_lazy(&self, record: Record) {
         self.shared.queue.lock().lazy.insert(record.group, record);
     }
 
-    /// Queues a write and waits until it is on disk.
+    /// Queues a write and waits until it is durable.
     pub(crate) async fn write(&self, records: Vec<Record>) -> io::Result<()> {
         let room = self.room().await?;
         let (tx, rx) = tokio::sync::oneshot::channel();
@@ -270,44 +269,44 @@ impl Wal {
         rx.await.unwrap_or_else(|_| Err(io::Error::other("the log is closed")))
     }
 
-    /// Why the log stopped, once it did.
+    /// Watches for the error that stopped the WAL.
     pub(crate) fn failed(&self) -> watch::Receiver<Option<String>> {
         self.shared.failed.subscribe()
     }
 
-    /// How much room the disk has.
+    /// Watches the disk space level.
     pub(crate) fn pressure(&self) -> watch::Receiver<Pressure> {
         self.shared.space.pressure.subscribe()
     }
 
-    /// For how long the disk has had the batch in hand (0: it rests): a leader on a disk that hangs had better hand over.
+    /// How long the current batch has been in flight, or zero when idle. Lets a leader on a hung disk step down.
     pub(crate) fn stalled(&self) -> Duration {
         self.shared.space.stalled()
     }
 
-    /// Whether the disk lately failed to prepare a file, and not for want of room.
+    /// Whether the disk is degraded: the last preallocation failed for a reason other than a full disk.
     pub(crate) fn is_ailing(&self) -> bool {
         self.shared.space.is_ailing()
     }
 
-    /// Fsyncs of batches, and bytes in them, since the opening.
+    /// The number of batch fsyncs and the bytes written since opening.
     pub(crate) fn done(&self) -> (u64, u64) {
         self.shared.space.done()
     }
 
-    /// Groups that keep the oldest of too many segments.
+    /// The groups that pin the oldest segment while there are more than `segments_soft`.
     pub(crate) fn pinned(&self) -> Vec<u32> {
         self.shared.pinned.lock().clone()
     }
 
-    /// Writes what waits, then stops the writer. Blocks for as long as the disk takes.
+    /// Flushes the queue and stops the writer. Blocks on disk I/O.
     pub(crate) fn close(&self) {
         self.shared.queue.lock().closed = true;
         self.shared.wake();
         self.shared.room.close();
         let thread = self.thread.lock().take();
         if let Some(thread) = thread {
-            // A panic there was a bug and has been reported by the panic hook; nothing is left to stop.
+            // The panic hook has already reported any panic of the writer.
             let _ = thread.join();
         }
     }

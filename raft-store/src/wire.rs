@@ -1,6 +1,6 @@
-//! openraft's values to the words between replicas (`proto/rushroom/raft/v1`), and back.
+//! Conversions between openraft's types and the protobuf messages between replicas (`proto/rushroom/raft/v1`).
 //!
-//! Deliberately absent: the domain's words (`codec`); the bytes of a payload pass through here as they are.
+//! Entry payloads pass through as bytes. `codec` encodes and decodes them.
 
 use crate::{
     codec::BadWire,

@@ -1,31 +1,31 @@
-//! What a host stands on: its disk, and whatever waits for it. In production the kernel's files and threads, always.
+//! A host's I/O environment: real files and threads in production, or an in-memory disk in deterministic simulation.
 //!
 //! ```text
-//!   Host::open(options)            --> World::real()       files, a thread for the log, threads for snapshots
-//!   Host::open_in(options, world)  --> World::simulated()  `sim`: a disk in memory, a task for the log, no threads
+//!   Host::open(options)            --> World::real()       files, a WAL thread, threads for snapshots
+//!   Host::open_in(options, world)  --> World::simulated()  `sim`: an in-memory disk, a WAL task, no threads
 //! ```
 //!
-//! One question decides what is here: would it bring in something that a seed can't repeat? Time isn't: everything takes
-//! it from the runtime. Chance isn't: it comes from the process. Wires have a door of their own (`dial`).
+//! It holds only what a seed could not otherwise reproduce. Time comes from the runtime and randomness from the
+//! process, and the network is substituted in `dial`.
 //!
-//! Deliberately absent: any other choice. What a host *does* is the same in every world.
+//! The host's logic is the same in both environments.
 
 use crate::wal::disk::AnyDisk;
 
-/// What a host stands on.
+/// A host's I/O environment.
 #[derive(Clone)]
 pub struct World {
     pub(crate) disk: AnyDisk,
 }
 
 impl World {
-    /// The kernel's files and threads.
+    /// The operating system's files and threads.
     #[must_use]
     pub fn real() -> World {
         World { disk: AnyDisk::Os }
     }
 
-    /// A disk in memory.
+    /// A simulated in-memory disk, without threads.
     #[cfg(feature = "sim")]
     #[must_use]
     pub fn simulated(disk: &crate::sim::Disk) -> World {

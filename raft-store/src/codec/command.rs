@@ -1,4 +1,4 @@
-//! Commands and definitions, to wire and back.
+//! Protobuf encoding of auction commands and definitions.
 
 use super::{BadWire, Wire, hash, hash_bytes, id, need, opt_id};
 use auction::{
@@ -119,7 +119,7 @@ fn action_from(action: Pb) -> Result<Action, BadWire> {
     })
 }
 
-/// Nothing for zeros: such a maximum is written as it was before there were salts.
+/// Omits an all-zero salt, so that the encoding of a maximum bid matches that of builds without salts.
 fn salt_to(salt: &[u8; 32]) -> Bytes {
     if *salt == [0; 32] {
         Bytes::new()

@@ -1,4 +1,4 @@
-//! Where a shard's history was cut, and what it has lost, to disk and back.
+//! Protobuf encoding of history gaps (`Cut`) and lost auctions (`Lost`), which a restore or unsafe recovery records.
 
 use super::{
     BadWire, Wire, id,

@@ -1,4 +1,4 @@
-//! Events and verdicts, to wire and back.
+//! Protobuf encoding of auction events and verdicts.
 
 use super::{BadWire, Wire, hash, hash_bytes, id, need, opt_id};
 use auction::{Event, EventKind, Opening, Outcome, Phase, Reason, Stamp, Verdict};
@@ -162,7 +162,7 @@ impl Wire for Phase {
     }
 }
 
-/// A reason's number; 0 stands for 'accepted'.
+/// Encodes a rejection reason. 0 means accepted.
 pub(super) fn reason_to(reason: Option<Reason>) -> u32 {
     reason.map_or(0, |reason| u32::from(reason.number()))
 }

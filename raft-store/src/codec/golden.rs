@@ -1,12 +1,12 @@
-//! Golden logs: one of every released form of entries, as its build wrote it, replayed by this one.
+//! Golden file tests: replays a recorded log of every released entry format and rules version.
 //!
-//! Round trips can't show that yesterday's log is still read: they write and read by the same code. So each file here was
-//! written once, by the build that had that form as its newest, and never again. A line is an entry's bytes and the state's
-//! digest behind it; the last one is a snapshot's body of that state. Who fails here has changed what an old log means: the
-//! code must be mended, never the file.
+//! A round trip writes and reads with the same code, so it cannot show that old logs are still readable. Each file was
+//! written once, by the build that introduced its format. A line has an entry's bytes and the state digest after it,
+//! and a final line has the snapshot body of that state. A failure means that the meaning of an old log has changed:
+//! fix the code, never the file.
 //!
-//! A new form gets a file of its own, and so do new rules, with what they judge otherwise:
-//! `GOLDEN=write cargo test -p raft-store golden` writes the one that isn't there yet.
+//! A new format needs a new file, and so do new rules, with the commands whose outcome they change.
+//! `GOLDEN=write cargo test -p raft-store golden` writes the missing files.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use super::Wire;
@@ -62,7 +62,7 @@ fn definition(reserve: Option<u64>) -> Box<Definition> {
     })
 }
 
-/// The story: every kind of command, verdict, timer, hold and void entry, in two offices.
+/// Builds a scenario, as a sequence of log payloads.
 struct Story {
     office: Office,
     n: u64,
@@ -112,7 +112,7 @@ fn bid(amount: u64) -> Action {
     Action::Bid { amount }
 }
 
-/// Three auctions on one shard, and what becomes of them.
+/// Three auctions on one shard: commands, verdicts, timers, a clock stall and ignored entries, over two leader epochs.
 fn auctions() -> Vec<Payload> {
     let mut story = Story {
         office: Office { term: 1, turn: 0 },
@@ -134,7 +134,7 @@ fn stream() -> Id {
     id("cam")
 }
 
-/// All three are made, two go live.
+/// Creates the three auctions and starts two.
 fn open(story: &mut Story) {
     use Action::{Create, Edit, Schedule};
     story.entry(0, &[]);
@@ -165,7 +165,7 @@ fn open(story: &mut Story) {
     );
 }
 
-/// Bids of every kind, and the third begins.
+/// Places every kind of bid and starts the third auction.
 fn bids(story: &mut Story) {
     use Action::{Extend, MaxBid, Start, StreamUp};
     let (node, ms) = (2, 7_000);
@@ -201,10 +201,10 @@ fn bids(story: &mut Story) {
     });
 }
 
-/// Time stands: by a hold, by the seller, by a lost stream.
+/// Stops auction time by a clock stall, a seller's pause and a lost stream.
 fn pauses(story: &mut Story) {
     use Action::{Pause, Resume, StreamDown};
-    // A backlog, a hold, and a stamp out of its bounds.
+    // A backlog, a clock stall and an out-of-range timestamp.
     let entry = story.entry(
         5_000,
         &[
@@ -234,10 +234,10 @@ fn pauses(story: &mut Story) {
     );
 }
 
-/// One office after the other, and what isn't of the present one.
+/// A leader change, with entries that apply must ignore.
 fn offices(story: &mut Story) {
     use Action::{Cancel, Resume};
-    // Out of number, and of an older office: both void.
+    // One entry is out of sequence, and a later one is from an old leader epoch. Both are ignored.
     story.n += 3;
     story.entry(9_600, &[(9_550, "vase", "ann", "v4", bid(20_000))]);
     story.office(2, 1);
@@ -265,12 +265,12 @@ fn offices(story: &mut Story) {
             (11_500, "lamp", "seller", "r1", Resume),
         ],
     );
-    // Everything that is due until then, and refusals that are forgotten by then.
+    // Fires all remaining timers and expires the stored rejections.
     story.entry(900_000, &[]);
     story.entry(900_100, &[(900_050, "vase", "ann", "v7", bid(99_000))]);
 }
 
-/// By the second rules a command says when it was first sent: judged before them and by them, within ten minutes and after.
+/// Rules 2 add a command's first-sent time. Retries commands under rules 1 and 2, within ten minutes and later.
 fn sent() -> Vec<Payload> {
     use Action::{Create, Pause, Resume};
     let mut story = Story {
@@ -293,7 +293,7 @@ fn sent() -> Vec<Payload> {
         ],
     );
     first_sent(opened, &[2, 3, 5, 6], 900);
-    // By the first rules nobody asks: what was forgotten is judged anew.
+    // Rules 1 ignore the first-sent time, so a retry whose rejection has expired is executed again.
     let anew = story.entry(
         610_000,
         &[
@@ -327,7 +327,7 @@ fn sent() -> Vec<Payload> {
     story.told
 }
 
-/// By the third rules maxima are sealed and may meet the reserve, bidders are let in, operators freeze, and items are bought at once.
+/// Rules 3: commitments to maximum bids, maxima that meet the reserve, bidder approval, pauses and buy-now.
 fn third() -> Vec<Payload> {
     use Action::{AskIn, Create, MaxBid, Pause, Resume, Stand};
     let mut story = Story {
@@ -372,14 +372,14 @@ fn third() -> Vec<Payload> {
     story.told
 }
 
-/// Has these commands of an entry say when they were first sent.
+/// Sets the first-sent time of the commands at positions `which`.
 fn first_sent(entry: &mut Entry, which: &[usize], at: u64) {
     for which in which {
         entry.commands[*which].command.first_sent = Some(Stamp(at));
     }
 }
 
-/// A cluster that is born, and a change of its map.
+/// A cluster bootstrap followed by one change of the map.
 fn maps() -> Vec<Payload> {
     let node = |id: u64| Node {
         id: NodeId(id),
@@ -426,10 +426,10 @@ fn file(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("src/codec/golden/{name}.txt"))
 }
 
-/// Name, form and stories of every golden log.
+/// The name, entry format and scenarios of every golden file.
 fn all() -> Vec<(String, u32, Vec<Vec<Payload>>)> {
     let forms = (1..=versions::FORMAT).map(|form| (form.to_string(), form, vec![auctions(), maps()]));
-    // Until rules are released, whatever changes them (or their digest) deletes their file and writes it anew.
+    // A change to unreleased rules, or to their digest, deletes and regenerates their file.
     let rules = [
         ("rules-2".to_owned(), 1, vec![sent()]),
         ("rules-3".to_owned(), 1, vec![third()]),
@@ -437,7 +437,7 @@ fn all() -> Vec<(String, u32, Vec<Vec<Payload>>)> {
     forms.chain(rules).collect()
 }
 
-/// What this build would write.
+/// The golden file that this build would write.
 fn written(form: u32, stories: &[Vec<Payload>]) -> String {
     let mut text = String::new();
     for story in stories.iter().cloned() {
@@ -460,7 +460,7 @@ fn golden_logs_of_every_form_are_replayed_to_the_same_state() {
         if write && !file(&name).exists() && versions::BUILD == env!("CARGO_PKG_VERSION") {
             std::fs::write(file(&name), written(form, &stories)).unwrap();
         }
-        // A form that is only tried out has none.
+        // An unreleased format has no golden file.
         if form >= 2 && !file(&name).exists() {
             continue;
         }
@@ -489,7 +489,7 @@ fn golden_logs_of_every_form_are_replayed_to_the_same_state() {
                 expected,
                 "{name}, line {n}: the state behind {logged}"
             );
-            // What is written again says the same.
+            // Re-encoding must keep the payload.
             let again = Logged::in_format(logged.payload().clone(), form);
             assert_eq!(
                 again.payload().to_proto(),
@@ -502,7 +502,7 @@ fn golden_logs_of_every_form_are_replayed_to_the_same_state() {
     }
 }
 
-/// The story shows what it is for: else it would prove little for ever.
+/// Checks the scenario's coverage, because a golden file can never be extended.
 #[test]
 fn the_golden_story_has_something_of_everything() {
     let mut state = State::new(Limits::default());
@@ -550,7 +550,7 @@ fn the_golden_story_of_the_third_rules_has_what_they_brought() {
     assert_eq!(told, [&made[..], &bids].concat());
 }
 
-/// The same refusal, forgotten: judged anew by the first rules, refused again by the second.
+/// A retry whose stored rejection has expired is executed again under rules 1, but rejected under rules 2.
 #[test]
 fn the_golden_story_of_the_second_rules_tells_them_from_the_first() {
     let mut state = State::new(Limits::default());

@@ -1,4 +1,4 @@
-//! Goods (`auction::goods`), written and read.
+//! Protobuf encoding of item media and their commands (`auction::goods`).
 
 use super::{BadWire, Wire, actor, id, need};
 use auction::{

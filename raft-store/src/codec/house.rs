@@ -1,4 +1,4 @@
-//! House rules (`auction::house`), written and read.
+//! Protobuf encoding of chat moderation settings and commands (`auction::house`).
 
 use super::{BadWire, Wire, actor, id, need};
 use auction::{

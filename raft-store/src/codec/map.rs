@@ -1,4 +1,4 @@
-//! The cluster map and the commands that change it, to wire and back.
+//! Protobuf encoding of the cluster map and the commands that change it.
 
 use super::{BadWire, Wire, need};
 use crate::types::MetaCommand;

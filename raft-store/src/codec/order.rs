@@ -1,4 +1,4 @@
-//! Orders (`auction::order`), written and read.
+//! Protobuf encoding of orders and their commands (`auction::order`).
 
 use super::{BadWire, Wire, actor, id, need};
 use auction::{

@@ -1,4 +1,4 @@
-//! The body of a snapshot: a shard's whole state, to disk and back.
+//! Protobuf encoding of a shard's auction state in a snapshot body.
 
 use super::{
     BadWire, Wire,
@@ -25,7 +25,7 @@ impl Wire for Parts {
             auctions: self.auctions.iter().map(Wire::to_proto).collect(),
             rules: later(self.rules),
             cold: self.cold.count,
-            // Nothing where nothing is cold: such a snapshot is what it was before anything could be.
+            // Omitted if no auction is cold, so that the encoding matches that of builds without a cold store.
             cold_sum: if self.cold.count == 0 {
                 Bytes::new()
             } else {
@@ -53,7 +53,7 @@ impl Wire for Parts {
     }
 }
 
-/// What lies elsewhere.
+/// Decodes the count and digest sum of the cold auctions.
 pub(crate) fn cold(count: u64, sum: &[u8]) -> Result<Cold, BadWire> {
     if count == 0 {
         return Ok(Cold::default());
@@ -62,7 +62,7 @@ pub(crate) fn cold(count: u64, sum: &[u8]) -> Result<Cold, BadWire> {
     Ok(Cold { count, sum: Sum(sum) })
 }
 
-/// The first rules aren't written, so that a snapshot of them is what it was before there were others.
+/// Omits rules version 1, so that the encoding matches that of builds without rules versions.
 pub(super) fn later(rules: u32) -> u32 {
     if rules > 1 { rules } else { 0 }
 }

@@ -1,4 +1,4 @@
-//! Accounts (`auction::people`), written and read.
+//! Protobuf encoding of accounts and their commands (`auction::people`).
 
 use super::{BadWire, Wire, id, need};
 use auction::{
@@ -309,7 +309,7 @@ mod tests {
     use super::*;
     use auction::{Id, people::People};
 
-    /// One of each, in an order in which most can be done.
+    /// One of each account command, ordered so that most succeed.
     fn wishes() -> Vec<Wish> {
         let id = |text: &str| Id::parse(text).unwrap();
         let text = |text: &str| text.to_owned();

@@ -1,7 +1,7 @@
-//! Where the map is going, to wire and back.
+//! Protobuf encoding of the cluster map's rebalance state (`Steering`): node states, moves, overrides and fences.
 //!
-//! A step or standing of an unknown number stops the replica that reads it: guessing would let two replicas of shard 0
-//! differ about what is to be done.
+//! An unknown move step or node state stops the replica that reads it. A guess could make the replicas of shard 0
+//! disagree about what to do next.
 
 use super::{BadWire, Wire, known, need};
 use crate::versions;

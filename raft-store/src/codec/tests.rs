@@ -1,4 +1,4 @@
-//! Round trips of everything that has a form on wire and disk, over random values; and what is no value is refused.
+//! Property tests of the protobuf encodings: random values round-trip, and malformed input is rejected.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use super::{BadWire, Wire};
@@ -333,7 +333,7 @@ proptest! {
         round_trip(&MetaCommand::StoreMap { expected, map: Box::new(map) });
     }
 
-    /// Whatever a peer sends: a value or an error, never a panic.
+    /// Arbitrary bytes from a peer must never cause a panic.
     #[test]
     fn any_bytes_are_a_value_or_an_error(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let _ = Payload::from_bytes(Bytes::from(bytes));
@@ -372,6 +372,6 @@ fn what_is_no_value_is_named() {
     );
     check(|c| c.id = Some(String::new()), BadWire::Invalid("command.id"));
     check(|c| c.action = None, BadWire::Missing("command.action"));
-    // A kind of a later version arrives as a field that this one doesn't know: no action at all.
+    // A payload kind from a newer build is an unknown field, so it decodes as a missing kind.
     assert_eq!(Payload::from_bytes(Bytes::new()), Err(BadWire::Missing("payload.kind")));
 }

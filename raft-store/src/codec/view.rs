@@ -1,4 +1,4 @@
-//! Auction views, to wire and back.
+//! Protobuf encoding of auction views.
 
 use super::{BadWire, Wire, hash, hash_bytes, id, need, opt_id};
 use auction::{AuctionView, Definition, Id, Phase, Stamp};

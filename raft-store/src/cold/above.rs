@@ -1,7 +1,7 @@
-//! What lies above the last record that a replica knows, from before its last start: a broken transfer goes on from it, and whoever
-//! writes cuts it off first.
+//! The cold store's uncommitted tail: records beyond the known count, left from before the last restart.
 //!
-//! A crash may have left holes in it, so each record is read whole and held against its entry of the index before it counts.
+//! An interrupted snapshot transfer resumes after them; any other write truncates them first. A crash may have left
+//! holes, so each record is verified against its index entry before it is adopted.
 
 use super::{ColdStore, ENTRY, Files, Place};
 use crate::wal::disk::{Disk, DiskFile, exactly};
@@ -11,8 +11,8 @@ impl<D: Disk> ColdStore<D>
 where
     D::File: Sync,
 {
-    /// Goes on with what a transfer left here before the last start, as far as it is whole. Blocks for as long as it takes to read
-    /// it: who asked may be gone by then, and finds it done when it asks again.
+    /// Adopts the valid prefix of the tail and truncates the rest. Blocks while reading it. If the caller times out
+    /// meanwhile, its retry finds the work done.
     pub(crate) fn take_up(&self) -> io::Result<()> {
         let _one = self.writing.lock();
         let (files, mut number, mut end) = {
@@ -31,7 +31,7 @@ where
         self.cut(&files)
     }
 
-    /// What lies above the last record that is known is gone. For whoever writes.
+    /// Truncates both files after the last known record. The caller holds the `writing` lock.
     pub(super) fn cut(&self, files: &Files<D::File>) -> io::Result<()> {
         let (count, end, above) = {
             let inner = self.inner.lock();
@@ -46,12 +46,12 @@ where
     }
 }
 
-/// The next record, if it begins at `end` and is here whole.
+/// Returns the index entry of record `number`, if the record starts at `end` and is valid.
 fn whole<F: DiskFile>(files: &Files<F>, number: u64, end: u64) -> Option<Place> {
     let mut bytes = [0; ENTRY];
     exactly(&files.index, &mut bytes, ENTRY as u64 * (1 + number)).ok()?;
     let place = Place::from_bytes(&bytes).filter(|place| place.at == end)?;
-    // So much is there: a length that a crash made up asks for no memory.
+    // Check the length against the file first, so that a corrupt one cannot cause a huge allocation.
     let here = files.records.len().ok()?;
     if end.checked_add(place.len)? > here {
         return None;

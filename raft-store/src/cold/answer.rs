@@ -1,9 +1,7 @@
-//! What a replica says of auctions that aren't in its memory.
+//! A replica's auction lookups, which fall back from memory (`auction::Shard`) to the cold store.
 //!
-//! Nobody holds the state's lock while the disk is read. What was found cold under the lock stays so: a record below a state's count is
-//! never changed nor dropped while the replica lives, and what it says of a settled auction is true for ever.
-//!
-//! Deliberately absent: what is in memory (`auction::Shard`).
+//! Disk reads do not hold the state lock. This is safe because a record below the state's cold count is immutable and
+//! stays for the lifetime of the replica, and a settled auction never changes.
 
 use crate::{
     host::ReadError,
@@ -15,19 +13,19 @@ use crate::{
 use auction::{AuctionId, AuctionView, Command, Event, Phase, Reason, Settled, Shard, Stamp, Verdict, order::Order};
 use std::{io, sync::Arc};
 
-/// Where an auction lies.
+/// An auction's location.
 pub(crate) enum Lies<T> {
-    /// In memory, and what was wanted of it.
+    /// In memory. Holds the value that the caller read from it.
     Here(T),
-    /// On disk, under this number.
+    /// In the cold store, under this record number.
     Cold(u64),
-    /// It lay on disk, and a founding went on without it.
+    /// Its cold record was unreadable and was dropped by an unsafe recovery.
     Lost,
-    /// Nowhere.
+    /// The auction does not exist.
     Nowhere,
 }
 
-/// What a command about a lost auction is told: it can't be created again, and what was accepted of it nobody knows.
+/// The verdict for any command on a lost auction. Its history is unknown, and it cannot be created again.
 fn lost(at: Stamp) -> Verdict {
     Verdict {
         outcome: Err(Reason::Lost),
@@ -43,7 +41,7 @@ fn lost(at: Stamp) -> Verdict {
     }
 }
 
-/// The disk is asked for an auction.
+/// Counts a cold store read.
 fn met(what: &'static str) {
     metrics::cold_read();
     #[cfg(feature = "sim")]
@@ -53,7 +51,7 @@ fn met(what: &'static str) {
 }
 
 impl Replica {
-    /// One look for an auction in memory and on disk, under one lock: between two looks it may go from one to the other.
+    /// Locates an auction in memory or in the cold store, under one lock so that a page-out cannot come between.
     pub(crate) fn look<T>(&self, auction: &AuctionId, here: impl FnOnce(&State) -> Option<T>) -> Lies<T> {
         let state = self.state.read();
         if let Some(here) = here(&state) {
@@ -70,7 +68,7 @@ impl Replica {
         }
     }
 
-    /// Reads a record where that may block. What can't be read is no answer: another replica may have it.
+    /// Reads the cold store on a blocking thread. A failure is an error, not "not found": another replica may succeed.
     async fn record<T: Send + 'static>(
         &self,
         what: &'static str,
@@ -86,12 +84,12 @@ impl Replica {
             })
     }
 
-    /// A cold auction, whole.
+    /// Loads a whole cold auction.
     pub(crate) async fn settled(&self, number: u64) -> Result<Arc<Settled>, ReadError> {
         self.record("whole", move |store| store.load(number)).await
     }
 
-    /// How a sale's order stands. `None`: it wasn't sold, or nobody knows of it.
+    /// Returns the order of a sold auction. `None` if the auction is unsold or unknown.
     pub(crate) async fn order(&self, auction: &AuctionId) -> Result<Option<Arc<Order>>, ReadError> {
         let here = |state: &State| {
             let begun = state.orders.get(auction).cloned();
@@ -109,9 +107,9 @@ impl Replica {
         }
     }
 
-    /// What a command about an auction that isn't in memory is told, whoever asks whichever replica: it is settled.
+    /// Returns the verdict for a command on a cold or lost auction. It is final, so any replica can respond.
     pub(crate) async fn cold_verdict(&self, command: &Command) -> Result<Option<Verdict>, ReadError> {
-        // First by a hash: each bid asks.
+        // Every bid passes through here, so do the cheap hash lookup first.
         let here = |state: &State| state.shard.is_here(&command.auction).then_some(());
         let number = match self.look(&command.auction, here) {
             Lies::Here(()) | Lies::Nowhere => return Ok(None),
@@ -132,7 +130,7 @@ impl Replica {
         Ok(Some(settled.answer(command, self.state.read().shard.top())))
     }
 
-    /// An auction as shown, wherever it lies, and whether it may still grow.
+    /// Returns an auction's view, and whether the auction is in memory and so may still get events.
     pub(crate) async fn view(&self, auction: &AuctionId) -> Result<Option<(AuctionView, bool)>, ReadError> {
         let here = |state: &State| Some(state.with_cuts(state.shard.view(auction)?));
         match self.look(auction, here) {
@@ -143,12 +141,12 @@ impl Replica {
         }
     }
 
-    /// A settled auction as shown, if this replica knows that it is: then all others say the same, now and later.
+    /// Returns the view of an auction that has settled on this replica. It is final, so it needs no consistent read.
     pub(crate) async fn past(&self, auction: &AuctionId) -> Option<AuctionView> {
         let here = |state: &State| Some(state.with_cuts(state.shard.past(auction)?));
         match self.look(auction, here) {
             Lies::Here(view) => Some(view),
-            // What can't be read here, another one may have.
+            // If the read fails here, another replica may have the record.
             Lies::Cold(number) => self.cold_view(number).await.ok(),
             Lies::Lost | Lies::Nowhere => None,
         }
@@ -159,7 +157,7 @@ impl Replica {
         Ok(self.state.read().with_cuts(view))
     }
 
-    /// An auction's events after version `after`, wherever they lie.
+    /// Returns up to `limit` of an auction's events after version `after`, from memory or the cold store.
     pub(crate) async fn events(
         &self,
         auction: &AuctionId,
@@ -178,7 +176,7 @@ impl Replica {
         }
     }
 
-    /// The ids of auctions that are over, after one, in order, at most so many, wherever they lie. No disk is asked.
+    /// Returns up to `many` ids of closed auctions after `after`, sorted, including cold ones. Does no disk I/O.
     pub(crate) fn over(&self, after: Option<&AuctionId>, many: usize) -> Vec<AuctionId> {
         let (mut ids, count) = {
             let state = self.state.read();
@@ -191,14 +189,14 @@ impl Replica {
         ids
     }
 
-    /// The cold auctions that a payload names and that aren't in memory: to be paged in before it is applied.
+    /// The record numbers of the cold auctions that must be paged in before `payload` is applied.
     pub(crate) fn named(&self, state: &State, payload: &Payload) -> Vec<u64> {
         let shard = &state.shard;
         match payload {
             Payload::Entry { entry, .. } => {
                 self.away(shard, entry.commands.iter().map(|stamped| &stamped.command.auction))
             }
-            // An order that was begun says all that is asked of its auction.
+            // An existing order already has everything that it needs from its auction.
             Payload::Order(ask) if state.orders.get(&ask.auction).is_some() => Vec::new(),
             Payload::Order(ask) => self.away(shard, std::iter::once(&ask.auction)),
             _ => Vec::new(),

@@ -1,15 +1,14 @@
-//! The pager: takes settled auctions out of memory, a while after they settled. One task a node.
+//! The pager: one task per node that moves auctions from memory to the cold store some time after they settle.
 //!
 //! ```text
-//!   look: settled `cold_after` ago? --Arcs, under the read lock--> append, sync (no lock) --durable--> page_out, under the write lock
+//!   poll: settled `cold_after` ago? --clone Arcs (read lock)--> append, sync (no lock) --> page_out (write lock)
 //! ```
 //!
-//! Nothing waits for it. It takes a bounded number at a look, and what it drops it drops when no lock is held. Where the disk is short
-//! of room, or says no, all stays in memory as it was, and it tries again: bids and the log come first.
+//! Nothing waits for the pager. It works in bounded batches, lowest sequence number first, and frees the memory outside
+//! the lock. If the disk is low on space or fails, the auctions stay in memory and it retries later: bids and the WAL
+//! have priority.
 //!
-//! A shard at rest isn't woken by it: it reads the state, and says nothing to anybody.
-//!
-//! Deliberately absent: what is paged out (always the lowest numbers), and how it is written (`cold`).
+//! It sends no messages, so it does not wake a quiesced shard.
 
 use crate::{group::Group, metrics, state_machine::blocking, wal::disk::Disk};
 use auction::Settled;
@@ -21,27 +20,27 @@ use std::{
 };
 use tokio::time::Instant;
 
-/// Auctions of one shard at one look.
+/// Maximum auctions per batch.
 const BATCH: usize = 256;
-/// Events of them together, or one auction.
+/// Maximum events per batch, unless a single auction has more.
 const BATCH_EVENTS: usize = 100_000;
-/// Longest time between two looks, and shortest.
+/// Bounds of the poll interval.
 const LOOK_MAX: Duration = Duration::from_secs(5);
 const LOOK_MIN: Duration = Duration::from_millis(50);
-/// Before a shard whose auctions couldn't be written is tried again.
+/// Retry delay for a shard after a failed write.
 const AGAIN: Duration = Duration::from_secs(10);
 
-/// When a shard had how many settled auctions.
+/// Samples of a shard's settled count over time, which give the age of its settled auctions.
 #[derive(Default)]
 struct Ages {
     seen: VecDeque<(u64, Instant)>,
-    /// Below this they are old enough.
+    /// Auctions numbered below this are old enough to page out.
     ripe: u64,
     not_before: Option<Instant>,
 }
 
 impl Ages {
-    /// The shard has so many now. How many of them settled `after` ago or earlier.
+    /// Records the current settled `count`, and returns how many auctions settled at least `after` ago.
     fn look(&mut self, count: u64, now: Instant, after: Duration) -> u64 {
         if self.seen.back().is_none_or(|(known, _)| *known < count) && count > self.ripe {
             self.seen.push_back((count, now));
@@ -56,7 +55,7 @@ impl Ages {
     }
 }
 
-/// Looks after the groups of a node until it is aborted. `after` zero: nothing is paged out.
+/// Polls the node's groups until the task is aborted. A zero `after` disables paging.
 pub(crate) async fn run(after: Duration, groups: impl Fn() -> Vec<Arc<Group>> + Send) {
     if after.is_zero() {
         return;
@@ -79,7 +78,7 @@ pub(crate) async fn run(after: Duration, groups: impl Fn() -> Vec<Arc<Group>> + 
     }
 }
 
-/// One look at one group.
+/// Pages out all of one group's auctions that are old enough.
 async fn look_after(group: &Arc<Group>, ages: &mut Ages, after: Duration) {
     let (count, cold) = {
         let state = group.replica.state.read();
@@ -90,7 +89,7 @@ async fn look_after(group: &Arc<Group>, ages: &mut Ages, after: Duration) {
     if ripe <= cold || ages.not_before.is_some_and(|at| now < at) {
         return;
     }
-    // One batch after the other, as long as there are any: else what closes faster would pile up.
+    // Drain the whole backlog. One batch per poll could fall behind the rate at which auctions close.
     let mut left = ripe - cold;
     while left > 0 {
         match page_out(group, ripe).await {
@@ -110,7 +109,7 @@ async fn look_after(group: &Arc<Group>, ages: &mut Ages, after: Duration) {
     ages.not_before = None;
 }
 
-/// Pages out some of what is below `ripe`; gives how many went.
+/// Pages out one batch of auctions numbered below `ripe`, and returns its size.
 async fn page_out(group: &Arc<Group>, ripe: u64) -> io::Result<u64> {
     let batch = batch(group, ripe);
     let (store, place, low_water) = (group.replica.cold.clone(), group.snapshots.clone(), group.low_water);
@@ -130,7 +129,7 @@ async fn page_out(group: &Arc<Group>, ripe: u64) -> io::Result<u64> {
     {
         let mut state = group.replica.state.write();
         for settled in batch.iter().filter(|settled| settled.number() < durable) {
-            // Another state may have come meanwhile, in which it is cold already, or isn't next: then nothing happens.
+            // A no-op if a snapshot was installed meanwhile and this auction is no longer the next to page out.
             gone.extend(state.shard.page_out(settled.number()));
         }
     }
@@ -159,7 +158,7 @@ mod tests {
         let began = Instant::now();
         let after = Duration::from_secs(60);
         let mut ages = Ages::default();
-        // second | settled by then | ripe
+        // (second, settled count, count old enough)
         for (at, count, ripe) in [
             (0, 0, 0),
             (1, 3, 0),

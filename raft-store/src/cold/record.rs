@@ -1,15 +1,15 @@
-//! A record of the cold store: one settled auction, in parts that can be read apart.
+//! The cold store's record format: one settled auction, in parts that can be read separately.
 //!
 //! ```text
-//!   head    a log.v1.ColdHead: as shown, all that is neither event nor id, and where the rest lies, with checksums
-//!   events  log.v1.ColdEvents, `PIECE` events each: a page of a long history reads its own piece only
-//!   ids     a log.v1.ColdIds
+//!   head    a log.v1.ColdHead: the view, all fields but events and ids, and the other parts' lengths and checksums
+//!   events  log.v1.ColdEvents, `PIECE` events each, so that a page of history reads only its own chunks
+//!   ids     a log.v1.ColdIds: the idempotency table
 //! ```
 //!
-//! The head's own checksum stands in the index. A whole record is checked once more by what it says: the digest of the auction that
-//! comes of it must be the one that the index, and the sum in the snapshot, name.
+//! The header's checksum is in the index. A fully decoded record is also checked end to end: the auction's digest must
+//! match the one in the index, which the snapshot's digest sum covers.
 //!
-//! Deliberately absent: compression.
+//! Records are not compressed.
 
 use super::damaged;
 use crate::codec::Wire;
@@ -19,10 +19,10 @@ use prost::Message;
 use proto::log::v1 as pb;
 use std::{fmt::Display, io, sync::Arc};
 
-/// Events in a piece.
+/// Events per chunk.
 const PIECE: usize = 256;
 
-/// A record, and how long its head is.
+/// Encodes an auction. Returns the record and the length of its header.
 pub(super) fn encode(settled: &Settled) -> (Vec<u8>, u32) {
     let mut auction = settled.parts().to_proto();
     let (events, ids) = (std::mem::take(&mut auction.events), std::mem::take(&mut auction.once));
@@ -51,7 +51,7 @@ pub(super) fn encode(settled: &Settled) -> (Vec<u8>, u32) {
     let mut record = head.encode_to_vec();
     let head = record.len() as u32;
     record.extend_from_slice(&rest);
-    // Where the head ends is the index's to know, and of whoever gets the record alone: it stands at the very end, too.
+    // The header length is also a trailer, so that a replica can decode a received record without the index.
     record.extend_from_slice(&head.to_le_bytes());
     (record, head)
 }
@@ -60,10 +60,10 @@ fn bad(error: impl Display) -> io::Error {
     damaged(error)
 }
 
-/// A part of a record.
+/// The location and checksum of one part of a record.
 #[derive(Clone, Copy)]
 pub(super) struct Span {
-    /// From the beginning of the record.
+    /// The offset from the start of the record.
     pub(super) at: u64,
     pub(super) len: usize,
     first: u64,
@@ -79,7 +79,7 @@ impl Span {
         }
     }
 
-    /// The events in it.
+    /// Verifies and decodes a chunk of events.
     pub(super) fn events(self, bytes: &Bytes) -> io::Result<Vec<Arc<Event>>> {
         self.checked(bytes)?;
         let all = pb::ColdEvents::decode(bytes.clone()).map_err(bad)?.events;
@@ -88,7 +88,7 @@ impl Span {
     }
 }
 
-/// What a record's head says.
+/// A decoded record header.
 pub(super) struct Head {
     pub(super) view: AuctionView,
     auction: pb::AuctionParts,
@@ -117,16 +117,16 @@ impl Head {
         })
     }
 
-    /// The parts that hold events after a version.
+    /// The chunks that contain the events after version `after`.
     pub(super) fn events_after(&self, after: u64) -> impl Iterator<Item = Span> + '_ {
-        // The last part that begins at or before the next one.
+        // Start at the last chunk whose first event is at or before `next`.
         let next = after.saturating_add(1);
         let from = self.events.partition_point(|span| span.first <= next).saturating_sub(1);
         self.events[from..].iter().copied()
     }
 }
 
-/// The auction that a whole record holds, and how long its head is.
+/// Decodes and verifies a whole record. Returns the auction and the length of the header.
 pub(super) fn decode(record: &[u8]) -> io::Result<(Settled, u32)> {
     let head = record.last_chunk::<4>().map(|bytes| u32::from_le_bytes(*bytes));
     let head = head.ok_or_else(|| bad("a record without end"))?;

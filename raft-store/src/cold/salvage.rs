@@ -1,34 +1,34 @@
-//! What can still be read of a replica's settled auctions, where nobody else has them: a shard is founded from it.
+//! Salvages the readable records of a possibly corrupt cold store, for unsafe recovery from a last surviving replica.
 //!
 //! ```text
-//!   own files, condemned or not --each number below F--> the record, if it is what its entry of the index says
-//!                                                    '--> else the same record in files of a former replica of the shard here
-//!                                                    '--> else a gap: which auction, and what it lacked
+//!   own files, even if marked corrupt --each cold number--> the record, if it matches its index entry
+//!                                                       '--> else the same record from an earlier replica's files
+//!                                                       '--> else a gap: the auction's id and the error
 //! ```
 //!
-//! **Only reads.** Nothing is condemned, cut off or deleted here: what can't be read today is kept as it lies, and a look before a
-//! founding changes nothing. What is read is checked as for any reader; an entry of the index that is damaged takes its record
-//! along only if where that lies can't be told from its neighbours, or it doesn't prove itself (its chain, and the rules).
+//! Salvage is read-only. It never marks, truncates or deletes a file, so it is safe in a dry run, and unreadable data
+//! is preserved. Records are verified as in any other read. If an index entry is corrupt, its record is located from
+//! the neighbouring entries and accepted if its hash chain and the auction rules verify.
 //!
-//! One record at a time is in memory.
+//! Only one record is in memory at a time.
 //!
-//! Deliberately absent: what becomes of gaps (`refound`, `state::Lost`).
+//! `refound` turns the gaps into `state::Lost`.
 
 use super::{ColdDir, ENTRY, Files, HEAD, Place, damaged, is_former, own_prefix, record};
 use crate::wal::disk::{AnyFile, Disk, DiskFile, exactly};
 use auction::{AuctionId, Cold, Settled, Sum, verify};
 use std::{io, path::Path};
 
-/// A settled auction that can't be read.
+/// A settled auction that cannot be read.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Gap {
-    /// Which, if that can be told.
+    /// Its id, if the index entry is readable.
     pub(crate) auction: Option<AuctionId>,
-    /// What it lacked.
+    /// Why it cannot be read.
     pub(crate) what: String,
 }
 
-/// Gives `each` the settled auctions below `cold` that can be read, in order of number, and tells of the rest. Blocks.
+/// Passes each readable auction below `cold.count` to `each`, in order, and returns the unreadable ones. Blocks.
 pub(crate) fn salvage(
     place: &ColdDir,
     group: u32,
@@ -44,7 +44,7 @@ pub(crate) fn salvage(
     let (mut gaps, mut sum) = (Vec::new(), Sum::default());
     for number in 0..cold.count {
         let read = own.read(number).or_else(|error| {
-            // A former replica's record is this one only if its digest says so.
+            // Accept an earlier replica's record only if its digest matches our index entry.
             let wanted = own.entry(number).map_err(|_| error.to_string());
             let known = wanted.and_then(|place| {
                 let same = |settled: &Settled| *settled.digest() == place.digest;
@@ -73,7 +73,7 @@ pub(crate) fn salvage(
     Ok(gaps)
 }
 
-/// Other replicas' files of a group.
+/// Opens the files that earlier replicas of the group left on this node.
 fn former(place: &ColdDir, group: u32, replica: u64) -> io::Result<Vec<Shelf>> {
     let names = match place.disk.names(&place.dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -85,14 +85,14 @@ fn former(place: &ColdDir, group: u32, replica: u64) -> io::Result<Vec<Shelf>> {
     Ok(stems.map(|stem| Shelf::open(place, stem)).collect())
 }
 
-/// One replica's files, as far as they are there.
+/// One replica's record and index files, or the error from opening them.
 struct Shelf(io::Result<Files<AnyFile>>);
 
 impl Shelf {
     fn open(place: &ColdDir, stem: &str) -> Shelf {
         let open = |ending: &str| place.disk.open(&place.dir.join(format!("{stem}.{ending}")));
         let index = open("cidx").or_else(|error| match error.kind() {
-            // As a replica that was condemned has it.
+            // `ColdStore::condemn` renames the index of a corrupt replica.
             io::ErrorKind::NotFound => open("damaged"),
             _ => Err(error),
         });
@@ -138,7 +138,7 @@ impl Shelf {
         }
     }
 
-    /// Where a record must lie whose own entry is damaged.
+    /// Infers a record's byte range from its neighbours' index entries.
     fn between(&self, number: u64) -> io::Result<(u64, u64)> {
         let at = match number.checked_sub(1) {
             Some(before) => self.entry(before).map(|place| place.at.saturating_add(place.len))?,
@@ -149,7 +149,7 @@ impl Shelf {
     }
 }
 
-/// Whether an auction's chain and rules bear out what it says.
+/// Whether the auction's hash chain verifies and replaying its events gives the stored result.
 fn proves_itself(settled: &Settled) -> bool {
     let lines = settled.events().iter().map(|event| verify::Line::from(&**event));
     verify::verify(&verify::Head::from(&settled.view()), lines).is_ok()

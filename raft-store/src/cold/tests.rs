@@ -1,4 +1,4 @@
-//! What was durable is there after any crash, what is above a state's count is never used, and what is damaged is never served.
+//! Cold store tests: synced records survive crashes, the uncommitted tail is invisible, and corruption is detected.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use super::{ColdDir, ColdStore, ENTRY, HEAD, salvage};
@@ -73,7 +73,7 @@ fn command(auction: &str, who: &str, key: &str, action: Action) -> Command {
     }
 }
 
-/// A shard in which so many auctions settled, each with so many bids; their names fall as their numbers rise.
+/// A shard with `auctions` settled auctions of `bids` bids each. Ids sort in the reverse order of record numbers.
 fn shard(auctions: usize, bids: usize) -> Shard {
     let mut shard = Shard::new(Limits::default());
     shard.raise_rules(RULES_VERSION);
@@ -114,7 +114,7 @@ fn all(shard: &Shard) -> Vec<Arc<Settled>> {
     shard.warm().cloned().collect()
 }
 
-/// What a snapshot names that was made when so many had been paged out.
+/// The cold summary in a snapshot taken after `count` auctions were paged out.
 fn cold(all: &[Arc<Settled>], count: usize) -> Cold {
     all[..count]
         .iter()
@@ -138,7 +138,7 @@ fn file(ending: &str) -> PathBuf {
     Path::new(DIR).join(format!("shard-0007-1f.{ending}"))
 }
 
-/// A state machine on a real disk.
+/// The files of a state machine on a real disk.
 struct Place {
     _dir: tempfile::TempDir,
     log: LogStore,
@@ -174,7 +174,7 @@ impl Place {
     }
 }
 
-/// One command, as the log has it.
+/// Wraps one command in the shard's next entry.
 fn entry(shard: &Shard, at: u64, command: Command) -> Entry {
     Entry {
         office: shard.office(),
@@ -188,7 +188,7 @@ fn entry(shard: &Shard, at: u64, command: Command) -> Entry {
     }
 }
 
-/// A replica that pages applies as one that doesn't: with what its snapshot and its store have of it.
+/// A replica restarted from a snapshot and a cold store reaches the same state as one that never paged out.
 #[tokio::test]
 async fn what_an_entry_names_is_brought_back_for_it() {
     let place = Place::new().await;
@@ -204,7 +204,7 @@ async fn what_an_entry_names_is_brought_back_for_it() {
     machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
     let named = replica.state.read().shard.cold();
     assert_eq!(named, cold(&all(&straight), 2));
-    // As after a restart.
+    // Reopen, as after a restart.
     let mut machine = place.open(&named);
     let create = Action::Create(Box::new(definition()));
     let commands = [
@@ -238,7 +238,7 @@ async fn what_an_entry_names_is_brought_back_for_it() {
 #[test]
 fn what_was_taken_in_is_read_whole_and_in_pages() {
     let disk = SimDisk::default();
-    // More than two pieces of events.
+    // More than two chunks of events.
     let all = all(&shard(3, 600));
     let store = open(&disk, &Cold::default()).unwrap();
     for settled in &all {
@@ -278,8 +278,8 @@ fn what_was_taken_in_is_read_whole_and_in_pages() {
     assert_eq!(store.find(&AuctionId::parse("none").unwrap(), 3), None);
 }
 
-/// Random lives: a disk that dies at any byte, or loses power, or fills up. What a snapshot may name (what `sync` said) is there, and
-/// what comes above is taken up as far as it is whole, or written again.
+/// Random crashes, full disks and failed fsyncs. Every record that `sync` reported survives, because a snapshot may
+/// refer to it. The tail after it is adopted as far as it is valid, or written again.
 #[test]
 fn what_was_durable_is_there_after_any_crash() {
     let all = all(&shard(12, 20));
@@ -292,13 +292,13 @@ fn what_was_durable_is_there_after_any_crash() {
         let mut durable = 0;
         for life in 0..4 {
             let what = format!("life {life}; replay: COLD_SEED={seed} cargo test -p raft-store what_was_durable");
-            // The newest snapshot may be older than the newest page-out.
+            // The latest snapshot may predate the latest page-out.
             let named = rng.random_range(0..=durable);
             let store = open(&disk, &cold(&all, named)).unwrap_or_else(|error| panic!("{error}; {what}"));
             assert_eq!(store.count(), named as u64, "what is above isn't looked at; {what}");
             assert!(all[..named].iter().all(|settled| same(&store, settled)), "{what}");
             if rng.random_bool(0.5) {
-                // A transfer goes on: nothing that was durable is sent again, and nothing half is taken for whole.
+                // A resumed transfer keeps every durable record and adopts no partial one.
                 store.take_up().unwrap_or_else(|error| panic!("{error}; {what}"));
                 let here = store.count() as usize;
                 assert!(here >= durable, "{here} of {durable} are taken up; {what}");
@@ -337,7 +337,7 @@ fn what_was_durable_is_there_after_any_crash() {
     );
 }
 
-/// The mistake that the test above is for: naming what isn't durable yet.
+/// Shows that the previous test can catch the bug it targets: a snapshot that refers to unsynced records.
 #[test]
 fn a_snapshot_that_names_what_is_not_durable_is_noticed_at_the_next_start() {
     let all = all(&shard(6, 20));
@@ -393,7 +393,7 @@ fn every_cut_and_every_flip_is_noticed() {
     store.sync().unwrap();
     drop(store);
     let named = cold(&all, 2);
-    // Found at the start, or when it is read.
+    // Corruption may be detected at open or at read.
     let noticed = |disk: &SimDisk| match open(disk, &named) {
         Err(error) => error.kind() == io::ErrorKind::InvalidData,
         Ok(store) => (0..2).any(|number| {
@@ -406,7 +406,7 @@ fn every_cut_and_every_flip_is_noticed() {
         let path = file(ending);
         let whole = disk.read(&path).unwrap();
         for at in 0..whole.len() {
-            // The rest of the index's first entry means nothing.
+            // Skip the padding of the index header.
             if ending == "cidx" && (HEAD as usize..ENTRY).contains(&at) {
                 continue;
             }
@@ -453,7 +453,7 @@ fn another_replica_s_records_are_taken_as_they_are_and_what_is_damaged_is_not() 
     assert!(to.holds(&other).is_err(), "another sum");
     other.count = 4;
     assert!(to.holds(&other).is_err(), "more than is here");
-    // Who sends looks first: else one rotten record would be sent, and refused, again and again.
+    // The sender verifies first. Otherwise a corrupt record would be sent and rejected forever.
     let rotten = from.place(1).unwrap();
     let file = there.open(&from.records).unwrap();
     file.write_at(&[0; 8], rotten.at + rotten.len / 2).unwrap();
@@ -491,8 +491,8 @@ fn a_replica_that_is_gone_leaves_nothing() {
     assert_eq!(disk.files(), 2, "another group's stay");
 }
 
-/// What a founding finds of three auctions when a replica's files are as `spoil` leaves them: numbers that were read, and what of the
-/// rest is known.
+/// Stores three auctions, lets `spoil` corrupt the files and salvages them. Returns the numbers that were read and the
+/// ids of the gaps.
 fn salvaged(spoil: impl FnOnce(&Path, &str)) -> (Vec<u64>, Vec<Option<String>>) {
     let all = all(&shard(3, 300));
     let dir = tempfile::tempdir().unwrap();
@@ -536,7 +536,7 @@ fn what_can_be_read_of_a_damaged_replica_is_salvaged_and_the_rest_is_named() {
         std::fs::write(path, bytes).unwrap();
     };
     let gone = |dir: &Path, name: String| std::fs::remove_file(dir.join(name)).unwrap();
-    // Without the files of a replica that was here before.
+    // Removes the earlier replica's files.
     let alone = |dir: &Path| {
         gone(dir, "shard-0007-20.cold".into());
         gone(dir, "shard-0007-20.cidx".into());

@@ -1,11 +1,11 @@
-//! The payloads of a group's records in the log, format 1. All numbers are little-endian.
+//! The encoding of Raft entries, votes and log ids in WAL record payloads, format 1. All numbers are little-endian.
 //!
 //! ```text
 //!   entry     index u64, term u64, replica u64, form u8, body     form 1: blank, no body
 //!                                                                 form 2: a log.v1.Payload
 //!                                                                 form 3: a raft.v1.Membership
 //!   vote      term u64, replica u64, committed u8
-//!   truncate  the first index that goes, u64
+//!   truncate  the first index to remove, u64
 //!   purge     index u64, term u64, replica u64
 //!   commit    index u64, term u64, replica u64
 //!   born      replica u64
@@ -24,7 +24,7 @@ const BLANK: u8 = 1;
 const NORMAL: u8 = 2;
 const MEMBERSHIP: u8 = 3;
 
-/// What an entry costs in memory and on disk, about.
+/// The approximate size of an entry, in memory and on disk.
 pub(super) fn size(entry: &LogEntry) -> usize {
     let body = match &entry.payload {
         LogPayload::Normal(logged) => logged.bytes().len(),
@@ -121,7 +121,7 @@ pub(super) fn read_born(bytes: &Bytes) -> Result<u64, String> {
     bytes.clone().try_get_u64_le().map_err(|_| short("born"))
 }
 
-/// What a record says, for people. Of an entry its place and size: what bidders wrote isn't shown.
+/// Describes a record for operators. An entry shows only its log id, type and size, never user data.
 pub(crate) fn describe(kind: Kind, payload: &Bytes) -> String {
     let id = |id: LogId| format!("{} of term {} by {}", id.index, id.leader_id.term, id.leader_id.node_id);
     let said = match kind {

@@ -1,4 +1,4 @@
-//! openraft's own suite for storage over our log and state machine, and what must be there after a reopening.
+//! Runs openraft's storage test suite on our log and state machine, and checks what survives a reopen.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use super::{Found, LogStore, Unwritten};
@@ -23,7 +23,7 @@ use std::{collections::HashMap, path::Path};
 const GROUP: u32 = 4;
 const REPLICA: u64 = 7;
 
-/// A log that is closed and gone when the test is.
+/// Closes and deletes the test's WAL on drop.
 struct Ground {
     wal: Wal,
     _dir: tempfile::TempDir,
@@ -103,11 +103,11 @@ pub(super) async fn append(log: &mut LogStore, term: u64, indexes: std::ops::Ran
 }
 
 thread_local! {
-    /// What logs of this thread forget to write.
+    /// The write that logs on this thread skip, as an injected bug.
     pub(super) static SKIPPED: std::cell::Cell<Option<Unwritten>> = const { std::cell::Cell::new(None) };
 }
 
-/// What a log is once it was reopened: its vote, what was purged, and its entries by term and index.
+/// The state of a log after reopening.
 #[derive(PartialEq, Debug)]
 struct Left {
     vote: Option<Vote>,
@@ -132,7 +132,7 @@ async fn left(dir: &Path) -> Left {
     left
 }
 
-/// A vote, ten entries, and four of them replaced by another leader's three.
+/// Writes a vote and ten entries, then replaces the last four with three from a new leader.
 async fn voted_and_cut(dir: &Path) {
     let mut log = reopen(dir, REPLICA).await;
     log.save_vote(&Vote::new(2, 9)).await.unwrap();
@@ -164,8 +164,8 @@ async fn a_vote_and_a_log_survive_as_they_were_left() {
     assert_eq!(left(dir.path()).await, as_it_was_left());
 }
 
-/// The test above finds what isn't written. (A cut that isn't shows in simulations only now and then: its log must end
-/// behind the entries that came in place of the old ones, and its process end before more come.)
+/// Shows that the previous test detects a skipped write. Simulations rarely expose a skipped truncation: the new
+/// entries must end before the old ones did, and the process must crash before more arrive.
 #[tokio::test]
 async fn what_is_not_written_is_missed() {
     for (skipped, without) in [
@@ -179,7 +179,7 @@ async fn what_is_not_written_is_missed() {
         (
             Unwritten::Cut,
             Left {
-                // The old leader's last entry, which is even taken for a committed one.
+                // The old leader's last entry reappears and is even treated as committed.
                 last: Some(log_id(1, 9)),
                 committed: Some(log_id(1, 9)),
                 entries: [as_it_was_left().entries, vec![log_id(1, 9)]].concat(),
@@ -195,7 +195,7 @@ async fn what_is_not_written_is_missed() {
     }
 }
 
-/// Who was elected is written with that leader's first entries; a vote that is given, at once.
+/// A granted vote is written at once, and a committed vote only with the leader's first entries.
 #[tokio::test]
 async fn an_election_costs_no_write_of_its_own() {
     let dir = tempfile::tempdir().unwrap();
@@ -235,14 +235,14 @@ async fn a_rewritten_log_is_the_same_log() {
     log.wal.close();
 }
 
-/// What was said once and long ago is in no segment but as a copy: the log begins with a checkpoint then.
+/// Once its segment is deleted, a vote survives as a copy in the later segments' checkpoints.
 #[tokio::test]
 async fn a_vote_outlives_the_segment_that_it_was_written_in() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = reopen(dir.path(), REPLICA).await;
     let vote = Vote::new(9, 2);
     log.save_vote(&vote).await.unwrap();
-    // Far more than the segment that holds the vote: it goes.
+    // Write and purge enough for the vote's segment to be deleted.
     for n in 0..40 {
         append(&mut log, 1, n * 100..(n + 1) * 100).await;
         log.purge(log_id(1, n * 100 + 90)).await.unwrap();
@@ -263,7 +263,7 @@ async fn a_vote_outlives_the_segment_that_it_was_written_in() {
     log.wal.close();
 }
 
-/// Damage to a group's records shuts that group's replica, whatever else the log holds; a fresh replica is free of it.
+/// A replica with a corrupt record cannot open, whatever else its log holds. A replica with a new id can.
 #[tokio::test]
 async fn a_hurt_replica_stays_shut_and_a_fresh_one_opens() {
     let dir = tempfile::tempdir().unwrap();
@@ -272,7 +272,7 @@ async fn a_hurt_replica_stays_shut_and_a_fresh_one_opens() {
     log.wal.close();
     let path = dir.path().join("wal-0000000000000001.seg");
     let mut file = std::fs::read(&path).unwrap();
-    // An entry in the middle: its checksum fails, those around it are whole.
+    // Corrupt one entry in the middle and leave its neighbours intact.
     let at = file.windows(8).position(|bytes| bytes == 4u64.to_le_bytes()).unwrap();
     file[at] ^= 1;
     std::fs::write(&path, file).unwrap();
@@ -295,7 +295,7 @@ async fn a_hurt_replica_stays_shut_and_a_fresh_one_opens() {
     log.wal.close();
 }
 
-/// A fresh replica id on an old folder: the old log and, above all, the old vote are not its own.
+/// A new replica in an old directory must not inherit the old log or, above all, the old vote.
 #[tokio::test]
 async fn another_replicas_log_is_disowned() {
     let dir = tempfile::tempdir().unwrap();
@@ -321,7 +321,7 @@ async fn reads_for_followers_are_bounded_in_bytes_and_never_empty() {
     };
     let mut log = LogStore::open(GROUP, REPLICA, wal, None, &options).await.unwrap();
     append(&mut log, 1, 0..10).await;
-    // A blank counts 128 bytes.
+    // A blank entry counts as 128 bytes.
     assert_eq!(log.limited_get_log_entries(0, 10).await.unwrap().len(), 2);
     log.append_bytes_max = 1;
     assert_eq!(log.limited_get_log_entries(4, 10).await.unwrap().len(), 1);
@@ -342,7 +342,7 @@ async fn purging_keeps_the_bytes_it_is_told_to() {
     log.wal.close();
 }
 
-/// A snapshot's file is there whole or not at all, and damage to any byte of it is noticed.
+/// A snapshot file that is truncated or has any corrupt byte is rejected.
 #[tokio::test]
 async fn a_damaged_snapshot_is_refused_at_every_byte() {
     use openraft::{RaftSnapshotBuilder, storage::RaftStateMachine};

@@ -1,23 +1,22 @@
-//! A snapshot on its way in: a file that grows piece by piece, and can be gone on with by whoever sends the same one.
+//! The receiving side of a resumable, chunked snapshot transfer.
 //!
 //! ```text
-//!   sender --head{id}--> have(id)?  --> shard-0007-SIZE-CRC-INDEX.part: so many bytes are here
-//!          --piece{at, crc, bytes}--> written at the end of it             (another id: begun anew, the old one deleted)
-//!          --...-->  whole: fsynced, its own checksum read back --> Stored --> installed by renaming
+//!   sender --head{id}--> have(id)?  --> shard-0007-SIZE-CRC-INDEX.part: its length is the resume offset
+//!          --piece{at, crc, bytes}--> appended                     (a different id deletes the old file and restarts)
+//!          --...-->  complete: fsynced, file checksum verified --> Stored --> installed by renaming
 //! ```
 //!
-//! What is being sent is told by `Id`: size, checksum and log index of the file. Two senders with the same id hold the same
-//! bytes, be it the same leader after a broken connection, or the next leader. So a transfer goes on from the piece
-//! that is missing; since the name says the id, also after a restart of this node.
+//! A snapshot is identified by size, checksum and log index (`Id`). Senders with the same id have the same bytes, so a
+//! transfer resumes after a reconnect or a leader change. The id is in the file name, so it also resumes after this
+//! node restarts.
 //!
-//! Each piece has a checksum of its own, so that damage on the way costs that piece; the whole has the file's own, which
-//! covers what the disk did meanwhile. Pieces aren't synced one by one: after a power cut the whole's checksum fails, and
-//! the transfer begins again.
+//! Each chunk has a checksum, so corruption in transit costs only that chunk. The file's checksum catches corruption on
+//! disk. Chunks are not synced individually: after a power loss the file's checksum may fail, and the transfer
+//! restarts.
 //!
-//! Memory is one piece. A disk that has no room for it refuses early, and a transfer that fails for want of room gives back
-//! what it took.
+//! Only one chunk is in memory at a time. A transfer that fills the disk deletes its partial file.
 //!
-//! Deliberately absent: the wire, and who may send (`server`).
+//! `server` implements the protocol, authorizes the sender and refuses a snapshot early if it would not fit.
 
 use super::Stored;
 use crate::{
@@ -29,14 +28,14 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Longest piece that is taken in.
+/// Maximum size of a chunk.
 pub(crate) const PIECE_MAX: usize = 1024 * 1024;
 
-/// What is being sent.
+/// Identifies a snapshot's contents.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Id {
     pub(crate) group: u32,
-    /// The log index that it covers.
+    /// The last log index that it covers.
     pub(crate) index: u64,
     pub(crate) size: u64,
     pub(crate) crc32c: u32,
@@ -54,30 +53,30 @@ impl Id {
     }
 }
 
-/// Why a piece isn't taken.
+/// Why a chunk or the finished file was rejected.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PieceError {
-    /// It isn't the next one.
+    /// The offset is not the next one expected.
     #[error("the next byte is {have}")]
     Elsewhere {
-        /// So many bytes are here.
+        /// The number of bytes received so far.
         have: u64,
     },
-    /// It is longer than what is missing, or than any piece may be.
+    /// The chunk exceeds the rest of the file or `PIECE_MAX`.
     #[error("the piece is too long")]
     TooLong,
-    /// It was damaged on its way.
+    /// The chunk was corrupted in transit.
     #[error("the piece fails its checksum")]
     Damaged,
-    /// All pieces are here, and the whole isn't what it should be.
+    /// All chunks arrived, but the file fails verification.
     #[error("the whole is damaged: {0}")]
     WholeDamaged(io::Error),
-    /// The disk answered with an error.
+    /// An I/O operation failed.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
-/// A file that grows.
+/// A partially received snapshot file.
 pub(crate) struct Incoming<D: Disk> {
     disk: D,
     path: PathBuf,
@@ -87,7 +86,7 @@ pub(crate) struct Incoming<D: Disk> {
 }
 
 impl<D: Disk> Incoming<D> {
-    /// Goes on with what is here of `id`, or begins. What is here of the group's other snapshots is deleted. Blocks.
+    /// Resumes or starts the transfer of `id`, and deletes the group's other partial files. Blocks.
     pub(crate) fn open(disk: D, dir: &Path, id: Id) -> io::Result<Incoming<D>> {
         let (name, of_group) = (id.name(), format!("shard-{:04}-", id.group));
         let mut known = false;
@@ -109,12 +108,12 @@ impl<D: Disk> Incoming<D> {
         })
     }
 
-    /// So many bytes of it are here.
+    /// The number of bytes received so far.
     pub(crate) fn have(&self) -> u64 {
         self.have
     }
 
-    /// Takes the next piece. Blocks.
+    /// Verifies and appends the next chunk. Blocks.
     pub(crate) fn take(&mut self, at: u64, crc32c: u32, bytes: &[u8]) -> Result<(), PieceError> {
         if at != self.have {
             return Err(PieceError::Elsewhere { have: self.have });
@@ -126,7 +125,7 @@ impl<D: Disk> Incoming<D> {
             return Err(PieceError::Damaged);
         }
         if let Err(error) = self.file.write_at(bytes, at) {
-            // What a full disk holds of it is worth less than the room. It may not go: then that is the lesser trouble.
+            // On a full disk, free space matters more than the partial file. The deletion is best effort.
             let _ = self.disk.remove(&self.path);
             return Err(error.into());
         }
@@ -134,7 +133,7 @@ impl<D: Disk> Incoming<D> {
         Ok(())
     }
 
-    /// Makes the whole durable and checks it. What isn't right is deleted, and is sent again from its beginning. Blocks.
+    /// Syncs and verifies the complete file. An invalid file is deleted, so the transfer restarts. Blocks.
     pub(crate) fn finish(self) -> Result<(SnapshotMeta, Stored<D::File>), PieceError> {
         if self.have != self.id.size {
             return Err(PieceError::Elsewhere { have: self.have });

@@ -1,20 +1,20 @@
-//! How fast this node sends snapshots: all of them together no faster than so many bytes a second.
+//! A node-wide rate limit for outgoing snapshots (a leaky bucket).
 //!
-//! A snapshot is bulk. Sent as fast as the network takes it, it would stand before appends and beats on the wire and before
-//! the log on the receiver's disk. Whoever is about to send a piece takes a turn; turns lie as far apart as their bytes
-//! take at the rate. There is no credit for idle time beyond one piece: a burst is what is to be avoided.
+//! An unthrottled snapshot would delay appends and heartbeats on the network, and WAL writes on the receiver's disk.
+//! Each chunk reserves a time slot whose length is its size divided by the rate. Idle time earns no credit, so a burst
+//! is at most one chunk.
 //!
-//! Deliberately absent: fairness between transfers beyond the order of turns; appends and votes, which are never paced.
+//! Transfers get slots in request order, with no further fairness. Appends and votes are never throttled.
 
 use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Turns for pieces.
+/// Schedules snapshot chunks at a fixed byte rate.
 pub(crate) struct Pace {
     /// 0: no limit.
     bytes_per_s: u64,
-    /// When the next piece may go.
+    /// The earliest send time of the next chunk.
     next: Mutex<Option<Instant>>,
 }
 
@@ -26,7 +26,7 @@ impl Pace {
         }
     }
 
-    /// When a piece of so many bytes may go, for one that comes `now`.
+    /// Reserves a slot for a chunk of `bytes` that is ready at `now`, and returns its send time.
     fn turn(&self, now: Instant, bytes: usize) -> Instant {
         if self.bytes_per_s == 0 {
             return now;
@@ -38,7 +38,7 @@ impl Pace {
         turn
     }
 
-    /// Waits for the turn of a piece of so many bytes.
+    /// Waits until a chunk of `bytes` may be sent.
     pub(crate) async fn take(&self, bytes: usize) {
         tokio::time::sleep_until(self.turn(Instant::now(), bytes)).await;
     }
@@ -53,13 +53,13 @@ mod tests {
         let began = Instant::now();
         let at = |ms: u64| began + Duration::from_millis(ms);
         let pace = Pace::new(1_000_000);
-        // (comes at, bytes, goes at)
+        // (ready at, bytes, sent at)
         for (comes, bytes, goes) in [
             (0, 100_000, 0),
             (0, 100_000, 100),
             (50, 50_000, 200),
             (240, 10_000, 250),
-            // Idle time is no credit.
+            // Idle time earns no credit.
             (5_000, 100_000, 5_000),
             (5_000, 1, 5_100),
         ] {

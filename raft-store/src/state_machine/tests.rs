@@ -1,4 +1,4 @@
-//! Images are written beside everything else: one that ends late spoils nothing.
+//! Races between background snapshot builds, snapshot installs and replica shutdown, and yielding during a long replay.
 #![allow(clippy::unwrap_used)]
 
 use super::StateMachine;
@@ -19,7 +19,7 @@ use openraft::{
 
 const GROUP: u32 = 4;
 
-/// A replica's state and its folder.
+/// A state machine and its directory.
 struct Place {
     dir: tempfile::TempDir,
     wal: Wal,
@@ -76,7 +76,7 @@ impl Place {
         self.machine.apply(futures_util::stream::iter(entries)).await.unwrap();
     }
 
-    /// Up to where the snapshot goes that is sent to others, and that the next start finds.
+    /// The last index of the snapshot that would be sent to peers, and of the one that a restart would load.
     async fn kept(&mut self) -> (Option<u64>, Option<u64>) {
         let sent = self.machine.get_current_snapshot().await.unwrap();
         let found = self.file.read().unwrap();
@@ -88,7 +88,7 @@ impl Place {
     }
 }
 
-/// openraft builds in a task of its own, and installs another node's snapshot without waiting for it.
+/// openraft builds a snapshot in a separate task, and installs a received one without waiting for that task.
 #[tokio::test]
 async fn an_image_that_ends_late_does_not_replace_what_was_installed_meanwhile() {
     let (mut here, mut there) = (Place::new().await, Place::new().await);
@@ -112,7 +112,7 @@ async fn an_image_that_ends_late_does_not_replace_what_was_installed_meanwhile()
     assert_eq!(here.kept().await, (Some(12), Some(12)), "and on from there");
 }
 
-/// openraft doesn't wait for what another node sent, either.
+/// On shutdown, openraft does not wait for an install in progress either.
 #[tokio::test]
 async fn a_snapshot_that_is_installed_after_its_replica_stopped_gets_no_name() {
     let (mut here, mut there) = (Place::new().await, Place::new().await);
@@ -124,7 +124,7 @@ async fn a_snapshot_that_is_installed_after_its_replica_stopped_gets_no_name() {
     assert_eq!(here.kept().await, (None, None));
 }
 
-/// A replica that was stopped writes nothing any more: the name is its successor's.
+/// A stopped replica must not write its snapshot, because the file name belongs to its replacement.
 #[tokio::test]
 async fn an_image_that_ends_after_its_replica_is_not_written() {
     let mut here = Place::new().await;
@@ -137,7 +137,7 @@ async fn an_image_that_ends_after_its_replica_is_not_written() {
     assert_eq!((here.kept().await, files), ((None, None), 0));
 }
 
-/// A node that starts applies what its log has since the last snapshot; that may take seconds.
+/// At startup a node replays the log since its last snapshot, which can take seconds.
 #[tokio::test]
 async fn a_long_log_leaves_others_their_turns() {
     let mut here = Place::new().await;

@@ -1,16 +1,14 @@
-//! How much the shared log is worth: clients that each wait for their write, over one log or over a log per group.
+//! WAL benchmarks: group commit in one shared WAL against one WAL per Raft group, and recovery time.
 //!
 //! ```text
-//!   client (group g) --write, wait--> log of the node            shared: one writer, one fsync for all who wait
-//!                                 '-> log of group g             alone:  as many writers and fsyncs as groups
+//!   client (group g) --write, wait--> the node's WAL      shared:   one writer, one fsync per batch
+//!                                 '-> WAL of group g      separate: a writer and its fsyncs for each group
 //! ```
 //!
-//! Each client appends an entry, waits until it is durable, and goes on; every so often its group's log is purged, so that
-//! segments come and go as they do in a node. What is measured is the log alone: no Raft, no network, no state.
+//! The load is closed-loop: each client appends an entry and waits until it is durable. Logs are purged periodically,
+//! so that segments rotate and are deleted as on a node. No Raft, network or state machine is involved.
 //!
-//! Also how long a start takes that has to read a long log (`recovery`).
-//!
-//! Deliberately absent: a verdict. `chaos bench wal` runs both kinds in turns, through `rushroom wal bench`.
+//! `chaos bench wal` alternates the two modes through `rushroom wal bench` and compares them.
 
 use super::{Kind, Op, Options, Record, Wal, WalError};
 use bytes::Bytes;
@@ -27,44 +25,44 @@ use std::{
 /// Entries after which a group's log is purged.
 const PURGE_EVERY: u64 = 256;
 
-/// What to run.
+/// Benchmark parameters.
 #[derive(Clone, Copy, Debug)]
 pub struct Load {
     /// Groups that write.
     pub groups: u32,
-    /// Clients over all groups, each with one write under way.
+    /// The total number of clients, each with one write in flight.
     pub clients: u32,
     /// Bytes of an entry's body.
     pub body_bytes: usize,
     /// One log for all groups, or one each.
     pub shared: bool,
-    /// How long.
+    /// How long to run.
     pub time: Duration,
-    /// Segments of each log.
+    /// The segment size of each WAL.
     pub segment_bytes: u64,
 }
 
-/// What was seen.
+/// Benchmark results.
 #[derive(Clone, Copy, Debug)]
 pub struct Seen {
     /// Entries acknowledged.
     pub entries: u64,
-    /// Bytes that were written for them.
+    /// Bytes written.
     pub bytes: u64,
-    /// Fsyncs that it took.
+    /// Fsyncs issued.
     pub fsyncs: u64,
-    /// How long it really took.
+    /// Elapsed time.
     pub time: Duration,
-    /// Half of the writes waited at most so long …
+    /// Median write latency.
     pub p50: Duration,
-    /// … and all but one in a hundred so long.
+    /// 99th percentile write latency.
     pub p99: Duration,
 }
 
-/// Runs `load` on fresh logs below `dir`.
+/// Runs `load` on new WALs under `dir`.
 ///
 /// # Errors
-/// When a log can't open.
+/// If a WAL cannot be opened.
 pub async fn run(dir: &Path, load: Load) -> Result<Seen, WalError> {
     let options = Options {
         segment_bytes: load.segment_bytes,
@@ -113,7 +111,7 @@ pub async fn run(dir: &Path, load: Load) -> Result<Seen, WalError> {
     })
 }
 
-/// One client's waits.
+/// Runs one client and returns its write latencies.
 async fn client(log: Wal, group: u32, indexes: Arc<Vec<AtomicU64>>, body: usize, until: Instant) -> Vec<Duration> {
     let body = Bytes::from(vec![b'x'; body]);
     let mut waits = Vec::new();
@@ -129,7 +127,7 @@ async fn client(log: Wal, group: u32, indexes: Arc<Vec<AtomicU64>>, body: usize,
 
 async fn append(log: &Wal, group: u32, indexes: &AtomicU64, body: &Bytes) -> io::Result<()> {
     let index = indexes.fetch_add(1, Ordering::Relaxed);
-    // As a log id: index, term, replica; then the entry's form.
+    // Mimics `log_store`'s entry prefix: index, term, replica, then the payload type.
     let mut prefix: Vec<u8> = [index, 1, 1].iter().flat_map(|word| word.to_le_bytes()).collect();
     if index > 0 && index.is_multiple_of(PURGE_EVERY) {
         let room = log.room().await?;
@@ -141,21 +139,21 @@ async fn append(log: &Wal, group: u32, indexes: &AtomicU64, body: &Bytes) -> io:
         .await
 }
 
-/// A start over a long log.
+/// Results of the recovery benchmark.
 #[derive(Clone, Copy, Debug)]
 pub struct Recovered {
-    /// Bytes of the segments.
+    /// Bytes written to the WAL.
     pub bytes: u64,
-    /// Records that were told to their groups.
+    /// Records replayed.
     pub records: u64,
-    /// From opening the first file to a log that takes writes.
+    /// Time until the WAL accepted writes.
     pub time: Duration,
 }
 
-/// Writes `bytes` of entries for `groups`, none of which may go, and opens the log again.
+/// Writes `bytes` of live entries for `groups`, then measures how long the WAL takes to reopen.
 ///
 /// # Errors
-/// When the log can't open, or be written.
+/// If the WAL cannot be opened or written.
 pub async fn recovery(dir: &Path, bytes: u64, groups: u32, body: usize) -> Result<Recovered, WalError> {
     let options = Options {
         reserve_segments: 0,
@@ -170,7 +168,7 @@ pub async fn recovery(dir: &Path, bytes: u64, groups: u32, body: usize) -> Resul
     let body = Bytes::from(vec![b'x'; body]);
     let mut index = 0_u64;
     while log.done().1 < bytes {
-        // As a log id: index, term, replica; then the entry's form.
+        // Mimics `log_store`'s entry prefix: index, term, replica, then the payload type.
         let mut prefix: Vec<u8> = [index, 1, 1].iter().flat_map(|word| word.to_le_bytes()).collect();
         prefix.push(2);
         let entry = |group| Record::new(group, Kind::Entry, prefix.clone(), body.clone());

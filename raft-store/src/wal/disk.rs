@@ -1,16 +1,15 @@
-//! What the log and the snapshots ask of a disk: the seam at which tests put a disk that lies, fills up or dies.
+//! The file system abstraction under the WAL and the snapshots. Tests use it to inject disk faults.
 //!
 //! ```text
-//!   writer, pool, recover, snapshot --> Disk --> Os          the kernel's files, in production
-//!                                           |--> SimDisk     in memory, with a crash at any byte (tests)
-//!                                           '--> LagDisk     two of those, with time between write and sync (simulation)
+//!   writer, pool, recover, snapshot --> Disk --> Os          real files (production)
+//!                                           |--> SimDisk     in memory, can crash at any byte (tests)
+//!                                           '--> LagDisk     SimDisk with fsync latency (simulation)
 //! ```
 //!
-//! Everything is generic over `Disk` and `Os` has no fields: the compiler sees through it, and production pays nothing.
-//! One sync is enough for both data and length: `fdatasync` writes what is needed to read the data back. Names need their
-//! folder's sync.
+//! Callers are generic over `Disk` and `Os` is zero-sized, so the abstraction costs nothing in production. `fdatasync`
+//! persists both a file's data and its length. Creating, renaming or deleting a file also needs a directory sync.
 //!
-//! Deliberately absent: retries and buffering. A segment is read once, whole, at a start; snapshots are read in pieces.
+//! There are no retries and no buffering. A segment is read once, in full, at startup; snapshots are read in chunks.
 
 use std::{
     fs::{File, OpenOptions},
@@ -19,39 +18,39 @@ use std::{
     path::Path,
 };
 
-/// A disk, or what passes for one.
+/// A real or simulated file system.
 pub(crate) trait Disk: Clone + Send + Sync + 'static {
     /// An open file.
     type File: DiskFile;
     fn make_dir(&self, dir: &Path) -> io::Result<()>;
-    /// The names in `dir`, in no order.
+    /// Lists the file names in `dir`, unordered.
     fn names(&self, dir: &Path) -> io::Result<Vec<String>>;
     fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
-    /// A new, empty file; an old one of that name is emptied.
+    /// Creates a file, truncating any existing one.
     fn create(&self, path: &Path) -> io::Result<Self::File>;
-    /// A file that is there, to write into.
+    /// Opens an existing file for reading and writing.
     fn open(&self, path: &Path) -> io::Result<Self::File>;
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     fn remove(&self, path: &Path) -> io::Result<()>;
-    /// Makes the names in `dir` durable.
+    /// Fsyncs the directory, which makes its entries durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
-    /// Bytes that a process like ours may still write below `dir`.
+    /// Bytes available to an unprivileged process on the file system of `dir`.
     fn free(&self, dir: &Path) -> io::Result<u64>;
 }
 
-/// An open file of a disk.
+/// An open file with positional I/O.
 pub(crate) trait DiskFile: Send + 'static {
-    /// Reads what is there, at most as much as fits; 0: nothing is.
+    /// Reads up to `out.len()` bytes at offset `at`. Returns 0 at the end of the file.
     fn read_at(&self, out: &mut [u8], at: u64) -> io::Result<usize>;
-    /// Bytes in it.
+    /// The file size in bytes.
     fn len(&self) -> io::Result<u64>;
     fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()>;
     fn set_len(&self, len: u64) -> io::Result<()>;
-    /// Makes what was written durable. After an error nobody knows what the disk holds: never call it again.
+    /// Makes earlier writes durable. Never retry it: after an error the contents on disk are unknown.
     fn sync(&self) -> io::Result<()>;
 }
 
-/// Reads as much as fits from `at`; a file that ends before is an error.
+/// Fills `out` from offset `at`, like `read_exact_at`.
 pub(crate) fn exactly(file: &impl DiskFile, out: &mut [u8], at: u64) -> io::Result<()> {
     let mut done = 0;
     while done < out.len() {
@@ -73,7 +72,7 @@ pub(crate) fn replace_file(disk: &impl Disk, dir: &Path, name: &str, contents: &
     disk.sync_dir(dir)
 }
 
-/// The disk of a node: the kernel's, unless the whole node is simulated.
+/// A node's disk: the real file system, unless the node runs in a simulation.
 #[derive(Clone)]
 pub(crate) enum AnyDisk {
     Os,
@@ -81,7 +80,7 @@ pub(crate) enum AnyDisk {
     Sim(super::lag_disk::LagDisk),
 }
 
-/// An open file of it.
+/// An open file of an `AnyDisk`.
 pub(crate) enum AnyFile {
     Os(File),
     #[cfg(feature = "sim")]
@@ -89,7 +88,7 @@ pub(crate) enum AnyFile {
 }
 
 impl AnyDisk {
-    /// The same disk, for those who have nowhere to wait: what is synced is durable when `sync` returns. Any real disk is.
+    /// A handle to this disk whose syncs are durable on return. Only a simulated disk ever defers them.
     pub(crate) fn prompt(&self) -> AnyDisk {
         match self {
             AnyDisk::Os => AnyDisk::Os,
@@ -99,7 +98,7 @@ impl AnyDisk {
     }
 }
 
-/// The same call to whichever disk it is.
+/// Forwards a call to the underlying disk.
 macro_rules! either {
     ($disk:expr, $call:ident($($arg:expr),*)) => {
         match $disk {
@@ -200,7 +199,7 @@ impl DiskFile for AnyFile {
     }
 }
 
-/// The kernel's files.
+/// The operating system's file system.
 #[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct Os;
 

@@ -1,15 +1,15 @@
-//! A log looked at from outside: what lies in a folder, of whom, and whether it is sound. Changes nothing, ever.
+//! Read-only inspection of a WAL directory, for the `rushroom wal` commands.
 //!
-//! It reads with the same eyes as recovery (`scan`, `proof`), so that what it calls sound opens, and what it calls damaged
-//! is what a start would find. It works on the folder of a node that runs, too: then the end of the log is being written
-//! (a torn batch there means nothing), and a segment may be gone between two looks.
+//! It shares `scan` and `proof` with recovery, so its verdict matches what a node would find at startup. It also works
+//! while a node is running. In that case an incomplete last batch may be a write in progress, and a segment may be
+//! deleted between two reads.
 //!
 //! ```text
-//!   DIR, or a wal in it --> read --> Report { segments, shards, lost, end }      (ls, verify)
-//!                       '-> dump --> one Line a record, as it lies              (dump)
+//!   data or WAL directory --> read --> Report { segments, shards, lost, end }      (ls, verify)
+//!                         '-> dump --> one Line per record, in file order          (dump)
 //! ```
 //!
-//! Deliberately absent: what bidders wrote. An entry is told by its place in the order and its size.
+//! User data is never shown: an entry is described by its log id and size.
 
 use super::{
     disk::{Disk, Os},
@@ -28,53 +28,53 @@ use std::{
     time::Duration,
 };
 
-/// Looks at a folder that changes meanwhile, before giving up.
+/// Maximum attempts to read a directory that is changing.
 const LOOKS: usize = 5;
-/// Between two looks at an end that may be being written.
+/// Delay before rereading a tail that may be a write in progress.
 const AGAIN: Duration = Duration::from_millis(50);
 
-/// Whether a node has the folder open.
+/// Whether a running node holds the directory's lock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Life {
-    /// The process with this id (0: of another namespace) holds it.
+    /// The process with this id holds the lock. The id is 0 for a process in another PID namespace.
     Live(u32),
-    /// Nobody does.
+    /// No process holds the lock.
     Dead,
-    /// The folder has no lock, or the system doesn't tell.
+    /// There is no lock file, or `/proc/locks` is unreadable.
     Unknown,
 }
 
-/// A place that was durable and can't be read.
+/// A corrupt byte range: once durable, now unreadable.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Lost {
     /// The file.
     pub file: PathBuf,
-    /// The first byte.
+    /// The offset of the first corrupt byte.
     pub from: usize,
-    /// The first byte behind it that can be read again.
+    /// The offset at which the file is readable again.
     pub to: usize,
 }
 
 /// One segment file.
 #[derive(Clone, Debug)]
 pub struct SegmentLine {
-    /// Its number.
+    /// The sequence number.
     pub seq: u64,
-    /// Its format; 0: its header can't be read.
+    /// The format version, or 0 if the header is unreadable.
     pub format: u8,
     /// Length of the file.
     pub bytes: u64,
-    /// Where its last record ends.
+    /// The offset just past the last record.
     pub used: u64,
-    /// Whole records in it.
+    /// The number of valid records.
     pub records: u64,
     /// The first and the last batch in it.
     pub batches: Option<(u64, u64)>,
-    /// Shards with records in it.
+    /// The number of shards with records in it.
     pub shards: usize,
-    /// Shards that keep it: it holds living entries of theirs.
+    /// The shards that pin it with live entries.
     pub kept_by: Vec<u32>,
-    /// In a word: `sealed`, `end`, `blank`, `open` (neither sealed nor the end), `unreadable`.
+    /// One of `sealed` (has a footer), `end`, `blank`, `open` (no footer, but not the end) and `unreadable`.
     pub state: &'static str,
 }
 
@@ -83,51 +83,51 @@ pub struct SegmentLine {
 pub struct ShardLine {
     /// The shard.
     pub shard: u32,
-    /// What recovery counts of it.
+    /// The shard's record count.
     pub records: u64,
-    /// Living entries: first and one behind the last.
+    /// The live entries, as a half-open range of indexes.
     pub entries: (u64, u64),
-    /// Its newest birth, vote, purge and commit, in words.
+    /// Descriptions of the latest `born` (replica id), `vote`, `purge` and `commit` records.
     pub small: BTreeMap<&'static str, String>,
-    /// Why this replica is hurt, if it is.
+    /// Why this replica is corrupt, if it is.
     pub hurt: Option<String>,
 }
 
-/// What lies in a folder.
+/// A summary of a WAL directory.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// Where the segments lie.
+    /// The directory that holds the segments.
     pub dir: PathBuf,
     /// Whether a node has it open.
     pub life: Life,
-    /// Oldest first.
+    /// The segments, oldest first.
     pub segments: Vec<SegmentLine>,
-    /// By number; empty when the log doesn't open.
+    /// The shards in order. Empty if recovery would fail.
     pub shards: Vec<ShardLine>,
-    /// Places that can't be read.
+    /// The corrupt ranges.
     pub lost: Vec<Lost>,
-    /// The end holds a batch in pieces, and nobody is writing it: a start cuts it.
+    /// The last batch is incomplete and is not being written. Recovery will truncate it.
     pub torn: bool,
-    /// Where the log ends: segment and byte.
+    /// The end of the WAL, as segment number and offset.
     pub end: (u64, usize),
-    /// Why a start would refuse the log.
+    /// The error with which recovery would fail.
     pub refused: Option<String>,
 }
 
-/// What can be said of a log, or of one shard in it.
+/// The integrity of a WAL, or of one shard in it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Verdict {
-    /// Proved: all that was durable is there.
+    /// All durable data is provably present.
     Sound,
-    /// All but the last batch, which is in pieces. After a crash that is how a batch looks that was promised to nobody; of a
-    /// log that was closed well, it is damage. Whose, can't be told.
+    /// The last batch is incomplete, and its shards are unknown. After a crash this is an unacknowledged write; after a
+    /// clean shutdown it is corruption.
     Torn,
-    /// Something that was durable is missing; of a shard: it is this one's, or may be.
+    /// Durable data is missing. For a shard: some of that data is, or may be, its own.
     Damaged,
 }
 
 impl Verdict {
-    /// In a word.
+    /// The name used in command output.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -139,10 +139,10 @@ impl Verdict {
 }
 
 impl Report {
-    /// What can be said of the whole log, or of one shard. `None`: the log, which is sound, holds nothing of that shard.
+    /// The verdict for the whole WAL or for one shard. `None` if the WAL is sound and has no records of that shard.
     ///
-    /// A shard is sound beside damage only if that is proved: its numbers go on without a gap up to a tally behind the
-    /// damage. Where nothing proves it, the damage counts as the shard's.
+    /// In a corrupt WAL, a shard is sound only if its sequence numbers run without a gap up to a tally after the
+    /// corruption. Otherwise it counts as damaged.
     #[must_use]
     pub fn verdict(&self, shard: Option<u32>) -> Option<Verdict> {
         let end = if self.torn { Verdict::Torn } else { Verdict::Sound };
@@ -156,7 +156,7 @@ impl Report {
             _ if self.refused.is_some() => Some(Verdict::Damaged),
             Some(line) if hurt(line) => Some(Verdict::Damaged),
             Some(_) => Some(end),
-            // What is lost may be all that there was of it.
+            // The corrupt range may have held all of this shard's records.
             None if damaged => Some(Verdict::Damaged),
             None => (end != Verdict::Sound).then_some(end),
         }
@@ -168,23 +168,23 @@ impl Report {
 pub struct Line {
     /// Its segment.
     pub segment: u64,
-    /// Where it begins.
+    /// Its offset in the segment.
     pub at: usize,
-    /// Its batch, and whether it is the last of it.
+    /// Its batch number, and whether it is the batch's last record.
     pub batch: (u64, bool),
-    /// Its shard, if it is of one.
+    /// Its shard, if it belongs to one.
     pub shard: Option<u32>,
-    /// How many records its shard had with it; 0 in format 1.
+    /// Its sequence number within the shard; 0 in format 1.
     pub nth: u64,
-    /// A copy of what was said before.
+    /// Whether it is a checkpoint's copy of an earlier record.
     pub copy: bool,
-    /// What kind it is; `lost` for a place that can't be read.
+    /// The record type, or `lost` for a corrupt range.
     pub kind: &'static str,
-    /// What it says.
+    /// A description of the payload.
     pub what: String,
 }
 
-/// The folder of the segments: in a node's folder, in its shards', or `dir` itself.
+/// Finds the segment directory: `dir/raft/wal`, `dir/wal` or `dir` itself.
 fn home(dir: &Path) -> Result<PathBuf, WalError> {
     let inner = ["raft/wal", "wal"].map(|inner| dir.join(inner));
     let home = inner.into_iter().find(|inner| inner.is_dir());
@@ -200,7 +200,7 @@ fn home(dir: &Path) -> Result<PathBuf, WalError> {
     }
 }
 
-/// Whether a node holds the lock beside `home`, without touching it.
+/// Looks up the lock file next to `home` in `/proc/locks`, without taking the lock.
 fn life(home: &Path) -> Life {
     let lock = home.parent().map(|parent| parent.join("lock"));
     let Some(Ok(lock)) = lock.map(std::fs::metadata) else {
@@ -220,7 +220,7 @@ fn life(home: &Path) -> Life {
     holder.map_or(Life::Dead, Life::Live)
 }
 
-/// Again, if a segment went while we looked: a node that runs deletes what it needs no more.
+/// Retries `look` if a file disappears, because a running node deletes old segments.
 fn patiently<T>(mut look: impl FnMut() -> Result<T, WalError>) -> Result<T, WalError> {
     let gone =
         |error: &WalError| matches!(error, WalError::Io { source, .. } if source.kind() == io::ErrorKind::NotFound);
@@ -233,10 +233,10 @@ fn patiently<T>(mut look: impl FnMut() -> Result<T, WalError>) -> Result<T, WalE
     look()
 }
 
-/// Reads the log in `dir` (a node's folder, or the segments' own).
+/// Summarizes the WAL in `dir`, which is a data directory or the segment directory.
 ///
 /// # Errors
-/// When there is no log, or the disk won't read it. Damage is no error: it is what is reported.
+/// If there is no WAL or an I/O operation fails. Corruption is part of the report, not an error.
 pub fn read(dir: &Path) -> Result<Report, WalError> {
     let home = home(dir)?;
     let mut report_now = patiently(|| report(&home))?;
@@ -244,7 +244,7 @@ pub fn read(dir: &Path) -> Result<Report, WalError> {
         if !(report_now.torn && matches!(report_now.life, Life::Live(_))) {
             break;
         }
-        // What a node is writing becomes whole; what stays in pieces isn't being written.
+        // If the end advances, the incomplete batch was a write in progress.
         std::thread::sleep(AGAIN);
         let before = report_now.end;
         report_now = patiently(|| report(&home))?;
@@ -324,7 +324,7 @@ fn list(home: &Path) -> Result<Vec<(u64, PathBuf)>, WalError> {
     })
 }
 
-/// Which of them the log ends in: the last, or the one before a blank one.
+/// The position of the tail segment: the last one, or the one before it if the last is blank.
 fn tail(segments: &[(u64, PathBuf)]) -> Result<usize, WalError> {
     let blank = match segments {
         [.., _, (_, last)] => recover::is_blank(&load(last)?),
@@ -394,10 +394,10 @@ fn each_segment(home: &Path, tell: &mut dyn FnMut(SegmentLine, Vec<Lost>)) -> Re
     Ok(())
 }
 
-/// Tells every record in `dir` as it lies, of one shard or of all. `false` from `tell` ends it.
+/// Passes the records of one shard, or all records, to `tell` in file order, until it returns `false`.
 ///
 /// # Errors
-/// When there is no log, or the disk won't read it.
+/// If there is no WAL or an I/O operation fails.
 pub fn dump(dir: &Path, shard: Option<u32>, tell: &mut dyn FnMut(Line) -> bool) -> Result<(), WalError> {
     let home = home(dir)?;
     let segments = patiently(|| list(&home))?;
@@ -406,7 +406,7 @@ pub fn dump(dir: &Path, shard: Option<u32>, tell: &mut dyn FnMut(Line) -> bool) 
     for (i, (seq, path)) in segments.iter().enumerate() {
         let file = match load(path) {
             Ok(file) => Bytes::from(file),
-            // A node that runs needs it no more.
+            // A running node has deleted this segment.
             Err(WalError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => continue,
             Err(other) => return Err(other),
         };

@@ -1,19 +1,16 @@
-//! A simulated node's disk: what is written is there at once, what is synced is durable only when the disk says so.
+//! A simulated disk with fsync latency: writes are visible at once, but a sync takes effect only at `settle`.
 //!
 //! ```text
 //!   write, sync, rename … --> cache (what reads see)
-//!                    '------> journal --settle--> behind (what the power can't take)
-//!   crash: a random part of the journal goes to `behind`, in order; then `behind` loses what it had not synced
+//!                    '------> journal --settle--> behind (the backing disk)
+//!   crash: a random prefix of the journal is applied to `behind`, which then loses unsynced data
 //! ```
 //!
-//! Why the journal: code that syncs *waits*, so nothing it does afterwards can be on disk before the sync is. In a
-//! simulation the code runs on, and its task waits at the end of the batch. Cutting the journal anywhere, in order, gives
-//! exactly the states that a crash during those waits could leave.
+//! A real fsync blocks, so no later operation can reach the disk before it. In a simulation the call returns at once
+//! and the task sleeps at the end of the batch. The prefixes of the journal are exactly the states that a crash during
+//! the real fsyncs could leave. `lag` only draws a latency; the caller sleeps for it.
 //!
-//! Whoever must not go on before it is durable, and has no task to wait in (snapshots), uses a disk that settles with each
-//! sync (`prompt`).
-//!
-//! Deliberately absent: time. `lag` says how long an fsync takes; who waits is the caller.
+//! Callers that need durability but cannot sleep, such as snapshot writes, use `prompt`, which settles at every sync.
 
 use super::{
     disk::{Disk, DiskFile},
@@ -45,21 +42,21 @@ struct Lag {
     cache: SimDisk,
     behind: SimDisk,
     journal: Vec<Step>,
-    /// Open files on `behind`, by the handle that opened them on `cache`.
+    /// Open files on `behind`, keyed by the handle that opened them on `cache`.
     handles: BTreeMap<u64, SimFile>,
     next: u64,
     lag_us: (u64, u64),
     rng: StdRng,
 }
 
-/// A disk; clones are the same one.
+/// A simulated disk. Clones share its state.
 #[derive(Clone)]
 pub(crate) struct LagDisk {
     lag: Arc<Mutex<Lag>>,
     prompt: bool,
 }
 
-/// An open file of it.
+/// An open file of a `LagDisk`.
 pub(crate) struct LagFile {
     disk: LagDisk,
     file: SimFile,
@@ -87,7 +84,7 @@ impl LagDisk {
         }
     }
 
-    /// The same disk, for those who can't wait: each sync is durable when it returns.
+    /// A handle to this disk whose syncs are durable on return.
     pub(crate) fn prompt(&self) -> LagDisk {
         LagDisk {
             lag: self.lag.clone(),
@@ -95,20 +92,20 @@ impl LagDisk {
         }
     }
 
-    /// How long fsyncs take from now on.
+    /// Sets the range of fsync latencies.
     pub(crate) fn set_lag(&self, least: Duration, most: Duration) {
         let us = |d: Duration| u64::try_from(d.as_micros()).unwrap_or(u64::MAX);
         self.lag.lock().lag_us = (us(least), us(most).max(us(least)));
     }
 
-    /// How long the next fsync takes.
+    /// Draws the latency of the next fsync.
     pub(crate) fn lag(&self) -> Duration {
         let mut lag = self.lag.lock();
         let (least, most) = lag.lag_us;
         Duration::from_micros(lag.rng.random_range(least..=most))
     }
 
-    /// The next fsync fails.
+    /// Makes the next fsync fail.
     pub(crate) fn fail_next_sync(&self) {
         self.lag.lock().cache.set(Faults {
             sync_fails_at: Some(1),
@@ -116,10 +113,11 @@ impl LagDisk {
         });
     }
 
-    /// A byte of one of the files whose names end so rots, behind its first `head` bytes; false: there is none.
+    /// Flips a random bit after the first `head` bytes of a file with extension `ending`. False if there is no such
+    /// file.
     pub(crate) fn rot(&self, ending: &str, head: usize) -> bool {
         let mut lag = self.lag.lock();
-        // What rots lies on the disk: all that was written has got there.
+        // Bit rot affects the backing disk, so apply all pending operations first.
         let all = lag.journal.len();
         lag.replay(all);
         let mut files = lag.behind.files_of(ending);
@@ -135,14 +133,14 @@ impl LagDisk {
         true
     }
 
-    /// All that was synced is durable now.
+    /// Completes all pending operations, which makes earlier syncs durable.
     pub(crate) fn settle(&self) {
         let mut lag = self.lag.lock();
         let all = lag.journal.len();
         lag.replay(all);
     }
 
-    /// What the power leaves (or the end of the process, which takes nothing from what was written).
+    /// Returns the disk after a power loss or, without `power`, after a process crash, which keeps unsynced writes.
     pub(crate) fn crash(&self, power: bool) -> LagDisk {
         let mut lag = self.lag.lock();
         let all = lag.journal.len();
@@ -185,7 +183,7 @@ impl Lag {
                 Step::Sync(handle) => self.handles[&handle].sync(),
                 Step::SyncDir(dir) => behind.sync_dir(&dir),
             };
-            // The cache did the same before; both began alike.
+            // The same operation succeeded on the cache, which started from the same state.
             debug_assert!(done.is_ok(), "{done:?}");
         }
     }

@@ -1,20 +1,17 @@
-//! What the log knows of each group without understanding it: how many records it had, which entries live, what small
-//! state is newest, and which segments still hold something of it.
+//! The WAL's per-group index: record counts, live entry ranges, latest metadata records and pinned segments.
 //!
-//! Recovery and writer keep the same book by the same rule (`take`), one from what it reads, the other from what it made
-//! durable. So a *tally*, the book written into the log now and then, must agree with what a reader counted up to there:
-//! that is how damage is pinned to the groups that it touched.
+//! Recovery and the writer update it through the same function (`take`), from records read and records made durable
+//! respectively. The writer periodically logs the counts as a *tally*. A tally must match what recovery has counted up
+//! to that position, and a mismatch identifies the groups that lost records.
 //!
 //! ```text
 //!   tally: groups u64, then for each  group u32 · nth u64 · first u64 · end u64
-//!                                             |        '--------'--- living entries: first..end
-//!                                             '--- how many records it had
+//!                                             |        '--------'--- live entries: first..end
+//!                                             '--- the group's record count
 //! ```
 //!
-//! A *checkpoint* is a tally and, for each group, copies of its newest birth, vote, purge, commit and hurt. Each segment
-//! begins with one, so a segment is needed only for entries that are still alive in it.
-//!
-//! Deliberately absent: I/O.
+//! A *checkpoint* is a tally plus copies of each group's latest metadata records (`SMALL`). Every segment starts with
+//! one, so an older segment is needed only for its live entries. This module does no I/O.
 
 use super::{
     plant::{self, Plant},
@@ -23,18 +20,18 @@ use super::{
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// What of a group goes into a checkpoint, in this order: a birth must come before what was said after it.
+/// The metadata records that a checkpoint copies, in order. `Born` is first because it can invalidate earlier records.
 const SMALL: [Kind; 5] = [Kind::Born, Kind::Vote, Kind::Purge, Kind::Commit, Kind::Hurt];
 
-/// Bytes of a group in a tally.
+/// Size of one group's row in a tally.
 const LINE: usize = 28;
 
-/// One group.
+/// The WAL's state for one group.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub(super) struct Account {
-    /// How many records it had.
+    /// Sequence number of the group's latest record.
     pub(super) nth: u64,
-    /// Entries that live: `first..end`.
+    /// The live entries are `first..end`.
     pub(super) first: u64,
     pub(super) end: u64,
     small: BTreeMap<Kind, Record>,
@@ -50,7 +47,7 @@ impl Account {
     }
 }
 
-/// A group's line in a tally.
+/// One group's row in a tally.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Line {
     pub(super) group: u32,
@@ -59,16 +56,16 @@ pub(super) struct Line {
     pub(super) end: u64,
 }
 
-/// The book.
+/// The index of all groups and of the segments they pin.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub(super) struct Ledger {
     pub(super) accounts: BTreeMap<u32, Account>,
-    /// Oldest segment first: each segment's groups and the highest entry of each in it.
+    /// For each segment, the groups with live entries in it and the highest entry index of each.
     pub(super) pins: BTreeMap<u64, BTreeMap<u32, u64>>,
 }
 
 impl Ledger {
-    /// The number of the group's next record.
+    /// Allocates the sequence number of the group's next record.
     pub(super) fn number(&mut self, group: u32) -> u64 {
         let account = self.accounts.entry(group).or_default();
         account.nth += 1;
@@ -79,7 +76,7 @@ impl Ledger {
         self.accounts.get(&group).map_or(0, |account| account.nth)
     }
 
-    /// Takes in a record of segment `seq`. Numbering is the caller's.
+    /// Applies a record stored in segment `seq`. The caller maintains `nth`.
     pub(super) fn take(&mut self, seq: u64, record: &Record) {
         if !record.kind.is_of_group() {
             return;
@@ -112,19 +109,19 @@ impl Ledger {
                     self.forget_before(record.group, u64::MAX);
                 }
             }
-            // Nobody will read its entries any more.
+            // A corrupt replica's entries no longer pin segments.
             Kind::Hurt => self.forget_before(record.group, u64::MAX),
             Kind::Vote | Kind::Commit | Kind::Seal | Kind::Cut | Kind::Tally => {}
         }
         if SMALL.contains(&record.kind) {
-            // Out of whatever it is a slice of.
+            // Copy the payload, so that it does not keep a larger buffer alive.
             let copy = Record::new(record.group, record.kind, payload(record), Bytes::new());
             let account = self.accounts.entry(record.group).or_default();
             account.small.insert(record.kind, copy);
         }
     }
 
-    /// Entries of `group` up to `index` need no segment any more.
+    /// Unpins the segments in which `group` has no entry above `index`.
     fn release(&mut self, group: u32, index: u64) {
         for groups in self.pins.values_mut() {
             if groups.get(&group).is_some_and(|highest| *highest <= index) {
@@ -133,14 +130,14 @@ impl Ledger {
         }
     }
 
-    /// Nothing of `group` in segments before `seq` is needed any more.
+    /// Removes the pins of `group` from all segments before `seq`.
     pub(super) fn forget_before(&mut self, group: u32, seq: u64) {
         for (_, groups) in self.pins.range_mut(..seq) {
             groups.remove(&group);
         }
     }
 
-    /// Bytes of a tally on disk.
+    /// Size of a tally record on disk.
     pub(super) fn tally_size(&self, form: Form) -> usize {
         (form.head() + 8 + LINE * self.accounts.len()).next_multiple_of(8)
     }
@@ -156,7 +153,7 @@ impl Ledger {
         Record::new(0, Kind::Tally, payload, Bytes::new())
     }
 
-    /// A tally and every group's small state.
+    /// Builds a checkpoint: a tally followed by every group's metadata records.
     pub(super) fn checkpoint(&self) -> Vec<Record> {
         let small = self.accounts.values().flat_map(|account| {
             let kinds = SMALL.iter().filter_map(|kind| account.small.get(kind));
@@ -175,7 +172,7 @@ fn payload(record: &Record) -> Vec<u8> {
     [&record.prefix[..], &record.body[..]].concat()
 }
 
-/// The lines of a tally.
+/// Parses the payload of a tally.
 pub(super) fn read_tally(payload: &[u8]) -> Result<Vec<Line>, String> {
     let bad = || "a tally is malformed".to_owned();
     let (count, rest) = payload.split_first_chunk::<8>().ok_or_else(bad)?;

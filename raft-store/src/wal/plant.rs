@@ -1,48 +1,48 @@
-//! Mistakes for the tests of the log to notice: each is one wrong step, put into the code by name.
+//! Injected bugs (mutants) that check whether the WAL's tests can fail.
 //!
-//! A checker that has never failed proves nothing. So the places at which the log is easily got wrong ask here whether
-//! they are to be got wrong now; `tests::plants` plants each, and some test of the log must fail over it.
+//! Error-prone steps of the WAL call `is` to see whether their bug is enabled. `tests::plants` enables each one in turn
+//! and requires a test to catch it.
 //!
-//! Only in test builds is there anything to ask: elsewhere `is` is `false`, and nothing is left of it.
+//! Outside test builds `is` returns `false`, and the branches are optimized away.
 
-/// What is done wrongly.
+/// A bug that can be injected.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Plant {
     /// A batch is acknowledged before its fsync.
     AckUnsynced,
     /// Writes are acknowledged before they are written.
     AckUnwritten,
-    /// An fsync that failed is tried again, and says 'done'.
+    /// A failed fsync is retried and reports success.
     RetriedSync,
-    /// A new segment's name isn't made durable.
+    /// The directory is not synced after a segment is created.
     NameUnsynced,
-    /// A new segment's header isn't made durable before its name.
+    /// A new segment is renamed before its header is synced.
     HeaderUnsynced,
-    /// A segment is sealed before the next one is there.
+    /// A segment's footer is written before the next segment exists.
     SealedFirst,
     /// Checkpoints leave the votes out.
     VotesForgotten,
-    /// The oldest segment goes although entries live in it.
+    /// The oldest segment is deleted although it holds live entries.
     DroppedPinned,
-    /// A rewrite also frees the segment that it was written to.
+    /// A rewrite also unpins the segment that it was written to.
     RewroteTooFar,
-    /// A purge frees one entry more than it names.
+    /// A purge unpins one entry too many.
     PurgedTooFar,
-    /// A truncation isn't entered into the book.
+    /// A truncation is not applied to the ledger.
     TruncationUnbooked,
-    /// A cut leaves what was torn where it was.
+    /// Recovery does not zero a torn tail.
     CutKeptPieces,
-    /// Damage before the end is taken for a torn end.
+    /// Corruption before the last batch is treated as a torn tail.
     DamageTakenForTorn,
-    /// The checksum doesn't cover where the record lies.
+    /// The checksum omits the record's file offset.
     PlaceUncovered,
-    /// The checksum doesn't cover the segment's salt.
+    /// The checksum omits the segment's salt.
     SaltUncovered,
-    /// A gap in a group's numbers hurts nobody.
+    /// A gap in a group's sequence numbers is ignored.
     GapsIgnored,
-    /// Damage with no tally behind it is waved through.
+    /// Corruption that no tally follows is ignored.
     LossUnproved,
-    /// Who is hurt isn't written down.
+    /// No `Hurt` record is written for a corrupt group.
     HurtForgotten,
 }
 
@@ -51,7 +51,7 @@ thread_local! {
     static PLANTED: std::cell::Cell<Option<Plant>> = const { std::cell::Cell::new(None) };
 }
 
-/// Whether this mistake is to be made now, on this thread.
+/// Whether this bug is enabled on the current thread.
 #[inline]
 pub(super) fn is(plant: Plant) -> bool {
     #[cfg(test)]
@@ -63,7 +63,7 @@ pub(super) fn is(plant: Plant) -> bool {
     }
 }
 
-/// Plants a mistake for the thread that calls.
+/// Enables a bug on the current thread. `None` disables it.
 #[cfg(test)]
 pub(super) fn plant(plant: Option<Plant>) {
     PLANTED.set(plant);

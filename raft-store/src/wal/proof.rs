@@ -1,24 +1,22 @@
-//! Damage, pinned to the groups that it hurts; and the proof that the others lost nothing.
+//! The WAL's integrity check: attributes corruption to Raft groups and proves that the other groups lost nothing.
 //!
-//! Each record carries how many its group had with it (`nth`), and now and then a *tally* says the same of all groups.
-//! So when bytes are lost:
+//! Each record has a per-group sequence number (`nth`), and a periodic *tally* record lists the current number of every
+//! group. Gaps show whose records were in an unreadable range:
 //!
 //! ```text
 //!   [g1 7][g2 3][tally 7 3] ##lost## [g1 9][g2 4] … [tally 9 4 g3:1]
-//!                                      |     |                 '--- g3 was born and lost here: hurt
+//!                                      |     |                 '--- g3's only record was lost: corrupt
 //!                                      |     '--- 3, then 4: g2 lost nothing
-//!                                      '--- 7, then 9: g1 lost a record: hurt
+//!                                      '--- 7, then 9: g1 lost a record: corrupt
 //! ```
 //!
-//! A group is *unhurt* if its numbers go on without a gap, up to a tally behind the loss. Where no tally follows, nobody
-//! can say what a group lost that wrote nothing since: then the log doesn't open, and the message says where.
-//! Independently of any loss, what lives must be there: a tally also names each group's living entries, and a group whose
-//! entries aren't all found is hurt (a segment that was deleted leaves no unreadable bytes).
+//! A group is intact if its numbers run without a gap up to a tally after the loss. Without such a tally, a group that
+//! wrote nothing since may have lost anything, so the WAL fails to open and reports the offset. A tally also lists each
+//! group's live entries, and a group that lacks one is corrupt. This catches a deleted segment, which leaves no
+//! unreadable bytes. Nothing is inferred from the unreadable bytes themselves.
 //!
-//! A hurt group's replica must not go on: it could forget a vote or an entry that it answered for. Its other nodes have
-//! everything; it comes back under a fresh replica id, and its birth under that ends the hurt.
-//!
-//! Deliberately absent: guesses from the unreadable bytes themselves.
+//! A corrupt (`Hurt`) replica must stay offline, because it may have forgotten a vote or an acknowledged entry. It is
+//! rebuilt from its peers under a new replica id, whose `Born` record clears the flag.
 
 use super::{
     WalError,
@@ -31,7 +29,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Indexes that were found, as runs `from -> end`.
+/// The set of entry indexes found, as half-open ranges `from -> end`.
 #[derive(Clone, Default, Debug)]
 struct Runs(BTreeMap<u64, u64>);
 
@@ -52,7 +50,7 @@ impl Runs {
         self.0.insert(from, end);
     }
 
-    /// Forgets indexes from `index` on.
+    /// Removes the indexes from `index` on.
     fn truncate(&mut self, index: u64) {
         self.0.split_off(&index);
         if let Some((_, end)) = self.0.iter_mut().next_back() {
@@ -60,7 +58,7 @@ impl Runs {
         }
     }
 
-    /// The first of `first..end` that isn't there.
+    /// The first index in `first..end` that is not in the set.
     fn missing(&self, first: u64, end: u64) -> Option<u64> {
         if first >= end {
             return None;
@@ -73,24 +71,24 @@ impl Runs {
     }
 }
 
-/// What is known of the groups' wholeness, record by record.
+/// The state of the integrity check during a replay.
 #[derive(Default)]
 pub(super) struct Proof {
-    /// A tally was read, so that every count has its beginning.
+    /// A tally has been read, so every count has a baseline.
     pub(super) based: bool,
-    /// Something was lost since the last tally: where.
+    /// File and offset of the first loss since the last tally.
     open: Option<(PathBuf, usize)>,
     found: BTreeMap<u32, Runs>,
     hurt: BTreeMap<u32, String>,
 }
 
 impl Proof {
-    /// Bytes were lost.
+    /// Notes an unreadable range that the next tally must account for.
     pub(super) fn lost(&mut self, path: &Path, at: usize) {
         self.open.get_or_insert_with(|| (path.to_owned(), at));
     }
 
-    /// Takes in a record of a group, before `ledger` does.
+    /// Checks a group record's sequence number. Must be called before `Ledger::take`.
     pub(super) fn record(&mut self, ledger: &mut Ledger, found: Found, record: &Record) {
         let group = found.group;
         let runs = self.found.entry(group).or_default();
@@ -107,7 +105,7 @@ impl Proof {
             }
             _ => {}
         }
-        // Format 1 doesn't count; a later tally gives the beginning.
+        // Format 1 has no sequence numbers. A later tally sets the baseline.
         if found.mark.nth == 0 {
             return;
         }
@@ -120,7 +118,7 @@ impl Proof {
         ledger.accounts.entry(group).or_default().nth = found.mark.nth;
     }
 
-    /// Takes in a tally. An error: something was lost, and nobody can say whose it was.
+    /// Compares a tally with `ledger` and adopts its counts. Fails if data was lost before the first tally.
     pub(super) fn tally(&mut self, ledger: &mut Ledger, lines: &[Line]) -> Result<(), WalError> {
         let based = std::mem::replace(&mut self.based, true);
         if let Some((path, at)) = self.open.take()
@@ -144,7 +142,7 @@ impl Proof {
         self.hurt.entry(group).or_insert_with(why);
     }
 
-    /// The groups that are hurt and that the log doesn't call so yet, and why. An error: something was lost, and nobody can say whose it was.
+    /// Returns the corrupt groups that have no `Hurt` record yet, with reasons. Fails if no tally follows a loss.
     pub(super) fn end(mut self, ledger: &Ledger) -> Result<BTreeMap<u32, String>, WalError> {
         if let Some((path, at)) = self.open.filter(|_| !plant::is(Plant::LossUnproved)) {
             let what = "can't be read, and no tally behind it tells which shards it hurts".into();

@@ -1,52 +1,52 @@
-//! The bytes of the log, format 2. All numbers are little-endian.
+//! The on-disk format of the WAL, version 2. All numbers are little-endian.
 //!
 //! ```text
 //!  segment file  wal-0000000000000001.seg
 //!   0  magic    "RUSHWAL" 0x02        the 8th byte is the format's version
 //!   8  seq      u64                   1, 2, 3 … without gaps
 //!  16  salt     u64                   random; seeds the checksum of every record in this file
-//!  24  before   u64                   the salt of the segment before; 0: there was none
-//!  32  batch    u64                   the number of the first batch in it
+//!  24  before   u64                   the previous segment's salt, or 0
+//!  32  batch    u64                   the number of the segment's first batch
 //!  40  crc32c   u32  of bytes 0..40
 //!  44  zero     u32
 //!  48  record, record, … zeros
 //!
 //!  record (a multiple of 8 bytes)
 //!   0  len      u32  of the payload, > 0
-//!   4  crc32c   u32  of salt, where in the file the record begins (u64), len, bytes 8..32, payload
+//!   4  crc32c   u32  of salt, the record's file offset (u64), len, bytes 8..32, payload
 //!   8  batch    u64  rises by one with each fdatasync
 //!  16  group    u32  the shard
 //!  20  kind     u8   see `Kind`
-//!  21  flags    u8   bit 0: the last record of its batch; bit 1: a copy of what was said before (checkpoints)
+//!  21  flags    u8   bit 0: last record of its batch; bit 1: checkpoint copy of an earlier record
 //!  22  zero     u16
-//!  24  nth      u64  how many records its group had with this one; 0 if it is of no group
+//!  24  nth      u64  sequence number within the group; 0 if the record belongs to no group
 //!  32  payload, then zeros up to a multiple of 8
 //! ```
 //!
-//! Why the salt: what bidders write ends up in payloads. Without a secret in the checksum, a title could carry the image
-//! of a record, and recovery, which looks for whole records behind a torn one, would believe it.
+//! The checksum is salted because payloads contain user input. Otherwise an auction title could embed a forged record,
+//! which recovery would accept when it scans for valid records after a torn one.
 //!
-//! Why the place: a block that the disk put where another belongs holds whole records. Not here: their place is wrong.
+//! The checksum covers the file offset so that the records in a misdirected disk block are invalid.
 //!
-//! Why `batch` and `last`: they tell a torn tail from damage. Why `nth`: after damage it tells which groups lost
+//! `batch` and the `last` flag distinguish a torn tail from corruption. After corruption, `nth` shows which groups lost
 //! nothing. See `recover`.
 //!
-//! **Format 1** had neither `before`, `batch` and place, nor `nth`: a header of 32 bytes (crc32c at 24), a record's head of
-//! 24. It is read, and a segment in it is sealed in it; nothing new is begun in it.
+//! **Format 1** lacks the header's `before` and `batch`, the offset in the checksum, and `nth`. Its segment header is
+//! 32 bytes (crc32c at 24) and its record header 24. It is still read, and its segments get a format 1 footer.
 
 use super::plant::{self, Plant};
 use bytes::Bytes;
 
 const MAGIC: [u8; 7] = *b"RUSHWAL";
-/// What new segments are written in.
+/// The format version of new segments.
 pub(super) const VERSION: u8 = 2;
-/// Longest payload. Far above the largest entry (`lanes::Options::entry_max` commands); a length above it is damage.
+/// Maximum payload size, far above the largest entry (`lanes::Options::entry_max` commands). More means corruption.
 pub(super) const PAYLOAD_MAX: usize = 256 * 1024 * 1024;
 
 const LAST: u8 = 1;
 const COPY: u8 = 2;
 
-/// What a record says.
+/// The record type.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[repr(u8)]
 pub(crate) enum Kind {
@@ -54,21 +54,21 @@ pub(crate) enum Kind {
     Entry = 1,
     /// The group's vote.
     Vote = 2,
-    /// Entries from an index on are gone. Payload: that index, u64.
+    /// Removes the entries from an index on. Payload: that index, u64.
     Truncate = 3,
-    /// Entries up to a log id are in a snapshot. Payload: a log id, index first.
+    /// Removes the entries up to a log id, which a snapshot covers. Payload: the log id, index first.
     Purge = 4,
     /// The newest committed log id.
     Commit = 5,
-    /// Nothing follows in this segment. Payload: the next segment's number.
+    /// The segment footer. Payload: the next segment's number.
     Seal = 6,
-    /// What followed was torn and has been cut. Payload: zeros.
+    /// Marks where recovery truncated a torn tail. Payload: zeros.
     Cut = 7,
-    /// The group's replica id. Payload: u64, 0: none any more. Another id than before: all that came before is another's.
+    /// A replica was created. Payload: its id, u64, or 0 for none. A new id invalidates the group's earlier records.
     Born = 8,
-    /// Every group as it is at this place. Payload: see `ledger`.
+    /// Every group's record count and live entry range at this position. Payload: see `ledger`.
     Tally = 9,
-    /// The group lost records to damage: this replica must not go on. Payload: why, in words.
+    /// The group lost records to corruption, so its replica must stay offline. Payload: the reason, as text.
     Hurt = 10,
 }
 
@@ -89,7 +89,7 @@ impl Kind {
         })
     }
 
-    /// Its name for people and for JSON.
+    /// The name used in text and JSON output.
     pub(super) fn name(self) -> &'static str {
         match self {
             Kind::Entry => "entry",
@@ -105,13 +105,13 @@ impl Kind {
         }
     }
 
-    /// Whether it speaks of one group; else of the log.
+    /// Whether the record belongs to a group rather than to the WAL itself.
     pub(super) fn is_of_group(self) -> bool {
         !matches!(self, Kind::Seal | Kind::Cut | Kind::Tally)
     }
 }
 
-/// How a segment's records are written: its format and its salt.
+/// A segment's record format: version and checksum salt.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Form {
     pub(super) version: u8,
@@ -119,12 +119,12 @@ pub(super) struct Form {
 }
 
 impl Form {
-    /// Bytes of a record before its payload.
+    /// Size of a record header.
     pub(super) fn head(self) -> usize {
         if self.version == 1 { 24 } else { 32 }
     }
 
-    /// What a seal takes: kept free at the end of each segment.
+    /// Size of the footer, which is reserved at the end of each segment.
     pub(super) fn seal(self) -> usize {
         self.head() + 8
     }
@@ -140,7 +140,7 @@ impl Form {
     }
 }
 
-/// A record to be written. The payload comes in two pieces, so that an entry's bytes need no copy to get a prefix.
+/// A record to write. The payload is `prefix` followed by `body`, so that prefixing an entry does not copy it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Record {
     pub(crate) group: u32,
@@ -149,7 +149,7 @@ pub(crate) struct Record {
     pub(crate) body: Bytes,
 }
 
-/// What the writer adds to a record.
+/// The record header fields that the writer assigns.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Mark {
     pub(super) batch: u64,
@@ -168,7 +168,7 @@ impl Record {
         }
     }
 
-    /// The index in an `Entry`, `Truncate` or `Purge` record, else 0.
+    /// The first u64 of the payload, or 0. In an `Entry`, `Truncate` or `Purge` record this is a log index.
     pub(super) fn index(&self) -> u64 {
         let payload = if self.prefix.is_empty() {
             &self.body[..]
@@ -183,7 +183,7 @@ impl Record {
         padded(form.head() + self.prefix.len() + self.body.len())
     }
 
-    /// Appends the record's bytes; `out` begins at `base` in the file.
+    /// Appends the encoded record to `out`, which starts at file offset `base`.
     pub(super) fn write(&self, out: &mut Vec<u8>, base: usize, form: Form, mark: Mark) {
         let start = out.len();
         let len = (self.prefix.len() + self.body.len()) as u32;
@@ -204,31 +204,31 @@ impl Record {
     }
 }
 
-/// A record as it was read.
+/// A valid record found in a segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Found {
     pub(super) group: u32,
     pub(super) kind: Kind,
     pub(super) mark: Mark,
-    /// Where it begins in the file.
+    /// File offset of the record.
     pub(super) at: usize,
-    /// Where its payload lies.
+    /// The payload's byte range in the file.
     pub(super) from: usize,
     pub(super) to: usize,
 }
 
 impl Found {
-    /// Where the next record begins.
+    /// File offset of the next record.
     pub(super) fn next(&self) -> usize {
         padded(self.to)
     }
 }
 
-/// The record at `at`, if one is there whole.
+/// Parses the record at offset `at`. Returns `None` unless it is complete and its checksum matches.
 pub(super) fn read(file: &[u8], at: usize, form: Form) -> Option<Found> {
     let head = file.get(at..at.checked_add(form.head())?)?;
     let len = u32::from_le_bytes(*head.first_chunk()?) as usize;
-    // Cheap questions first: looking for whole records in a long stretch of rubbish asks this at every eighth byte.
+    // Cheap checks first: the scan over a corrupt range calls this at every eighth byte.
     if len == 0 || len > PAYLOAD_MAX || head[21] > LAST + COPY || head[22..24] != [0; 2] {
         return None;
     }
@@ -258,7 +258,7 @@ fn padded(len: usize) -> usize {
     len.next_multiple_of(8)
 }
 
-/// A segment's first bytes, as numbers.
+/// A segment header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Header {
     pub(super) form: Form,
@@ -267,11 +267,11 @@ pub(super) struct Header {
     pub(super) batch: u64,
 }
 
-/// Bytes of a header of format 2.
+/// Size of a format 2 segment header.
 pub(super) const HEADER: usize = 48;
 
 impl Header {
-    /// Where the first record lies.
+    /// Size of this header, and so the offset of the first record.
     pub(super) fn len(&self) -> usize {
         if self.form.version == 1 { 32 } else { HEADER }
     }
@@ -292,7 +292,7 @@ impl Header {
         out
     }
 
-    /// A segment's first bytes, or what is wrong with them.
+    /// Parses and verifies the header at the start of `file`.
     pub(super) fn read(file: &[u8]) -> Result<Header, &'static str> {
         if file.get(..7) != Some(&MAGIC[..]) {
             return Err("is no segment, or its header is damaged");

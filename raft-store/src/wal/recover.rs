@@ -1,24 +1,23 @@
-//! Reading the log back at a start: a torn tail is cut, damage before it is pinned to the groups that it hurts.
+//! WAL crash recovery: replays the segments, truncates a torn tail and attributes earlier corruption to groups.
 //!
 //! ```text
-//!   segments, oldest first --> scan (records, lost places, the end) --> proof (who is hurt)
+//!   segments, oldest first --> scan (records, corrupt ranges, the end) --> proof (affected groups)
 //!                                             |                          |
 //!                                             v                          v
-//!                                          ledger, visit              visit(Hurt), or the log doesn't open
+//!                                          ledger, visit              visit(Hurt), or the WAL fails to open
 //! ```
 //!
-//! A cut zeroes everything from the torn place and writes a `Cut` record as a batch of its own, so that the next recovery
-//! meets whole batches again. What of the torn batch was readable before it is kept: nobody was promised it, but nobody
-//! was told that it failed either.
+//! Truncation zeroes the segment from the torn offset and writes a `Cut` record as its own batch, so that the next
+//! recovery sees only complete batches. The readable prefix of the torn batch is kept: it was neither acknowledged nor
+//! reported as failed.
 //!
-//! **Files.** The next segment's file is durable before the one before it is sealed. So the last segment may be a blank
-//! one whose predecessor isn't sealed (it is dropped, and made again), but a sealed segment without a next has lost it. A
-//! segment that is missing between others is a loss like any other. Where something is lost, but the newer segments alone
-//! hold all that they say is alive, the older ones aren't needed: they are strays (an old backup, say), and are put aside
-//! as `*.stray`. Each segment names the salt of the one before:
-//! one of another life doesn't fit.
+//! **Missing and extra files.** A segment gets its footer (`Seal`) only after the next file is durable. So a blank last
+//! segment after one without a footer is harmless and is deleted, while a footer without a next segment means data
+//! loss. A segment missing in the middle counts as corruption. If the directory does not replay cleanly, but its newer
+//! segments hold every entry that they list as live, the older files are strays (from an old backup, say) and are
+//! renamed to `*.stray`. Each header has the previous segment's salt, which detects a segment from another WAL.
 //!
-//! Deliberately absent: repair. A hurt group comes back from its other replicas.
+//! Recovery repairs nothing. A corrupt replica is rebuilt from its peers.
 
 use super::{
     disk::{Disk, DiskFile},
@@ -36,40 +35,40 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Given each record of a group: (group, kind, payload). At the end, a `Hurt` for each group that damage hurt.
+/// Receives each group record as (group, kind, payload), and finally a `Hurt` for each group affected by corruption.
 pub(crate) type Visit<'a> = dyn FnMut(u32, Kind, Bytes) -> Result<(), String> + 'a;
 
-/// Why the log can't open.
+/// Why the WAL cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum WalError {
-    /// The disk answered with an error.
+    /// An I/O operation failed.
     #[error("{what}: {source}")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         what: String,
-        /// What the disk said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// Something that was durable can't be read, and it can't be said whose it was.
+    /// Durable data is corrupt, and the affected groups cannot be determined.
     #[error("{} at byte {at}: {what}", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// Where.
+        /// The byte offset.
         at: usize,
         /// What is wrong.
         what: String,
     },
-    /// There is no log where one was looked for.
+    /// The directory contains no WAL.
     #[error("{} holds no log", dir.display())]
     Missing {
-        /// Where it was looked for.
+        /// The directory that was searched.
         dir: PathBuf,
     },
 }
 
 impl WalError {
-    /// Its code, for people and programs.
+    /// A stable, machine-readable error code.
     #[must_use]
     pub fn code(&self) -> &'static str {
         match self {
@@ -80,35 +79,35 @@ impl WalError {
     }
 }
 
-/// What the writer goes on from.
+/// The recovered state from which the writer starts.
 pub(super) struct Recovered<F> {
-    /// The open last segment and where its free room begins; `None`: the next is to be made.
+    /// The open last segment and its write offset. `None` if a new segment must be created.
     pub(super) tail: Option<(Segment<F>, u64)>,
-    /// The number of the next segment to be made.
+    /// The sequence number of the next segment to create.
     pub(super) next_seq: u64,
     pub(super) next_batch: u64,
-    /// The salt of the segment before the next; 0: none.
+    /// The salt of the last segment, or 0 if there is none.
     pub(super) before: u64,
     pub(super) ledger: Ledger,
-    /// Groups that damage hurt, and why.
+    /// The groups newly found corrupt, with the reason for each.
     pub(super) hurt: BTreeMap<u32, String>,
 }
 
-/// What lies in a folder, before anything is done about it.
+/// The result of a read-only replay of a WAL directory.
 pub(super) struct Read {
     pub(super) ledger: Ledger,
     pub(super) hurt: BTreeMap<u32, String>,
     pub(super) walk: Walk,
     /// The segment in which the log ends.
     pub(super) tail: Option<Tail>,
-    /// A blank segment behind the tail, to be dropped.
+    /// A blank segment after the tail, to be deleted.
     pub(super) blank: Option<PathBuf>,
-    /// Segments that don't belong to this log, to be put aside.
+    /// Segments that do not belong to this WAL, to be renamed.
     pub(super) strays: Vec<PathBuf>,
     pub(super) next_seq: u64,
-    /// The salt of the newest segment; 0: none.
+    /// The salt of the last segment, or 0 if there is none.
     pub(super) before: u64,
-    /// A tally was read: it says of itself what belongs to it.
+    /// A tally was read, so the set of live entries is known.
     told: bool,
 }
 
@@ -121,7 +120,7 @@ pub(super) struct Tail {
     pub(super) len: usize,
 }
 
-/// Replays `dir` into `visit`, and makes its end fit to be written behind.
+/// Replays `dir` into `visit` and prepares its tail for appending.
 pub(super) fn recover<D: Disk>(disk: &D, dir: &Path, visit: &mut Visit<'_>) -> Result<Recovered<D::File>, WalError> {
     let failed = |what: String| move |source| WalError::Io { what, source };
     disk.make_dir(dir)
@@ -181,9 +180,9 @@ impl<F: DiskFile> Recovered<F> {
         Ok(())
     }
 
-    /// Zeroes from the torn place, then marks it. Answers where the log goes on.
+    /// Zeroes the torn tail and writes a `Cut` record. Returns the new write offset.
     fn cut(&mut self, file: &F, tail: &Tail) -> io::Result<usize> {
-        // A batch number that no torn piece can have: recoveries after this one compare with it.
+        // Use a batch number that no torn record can have, because later recoveries compare against it.
         let batch = self.next_batch + 2;
         let mark = Mark {
             batch,
@@ -204,7 +203,7 @@ impl<F: DiskFile> Recovered<F> {
     }
 }
 
-/// Reads `dir`, changing nothing.
+/// Replays `dir` into `visit` without modifying it.
 pub(super) fn read(disk: &impl Disk, dir: &Path, visit: &mut Visit<'_>) -> Result<Read, WalError> {
     let segments = segment::list(disk, dir).map_err(|source| WalError::Io {
         what: format!("listing {}", dir.display()),
@@ -212,10 +211,10 @@ pub(super) fn read(disk: &impl Disk, dir: &Path, visit: &mut Visit<'_>) -> Resul
     })?;
     let whole = |from: usize| {
         let alone = replay(disk, &segments[from..], &mut |_, _, _| Ok(()));
-        // One that was begun and has no checkpoint yet is missing nothing, for it knows of nothing.
+        // A new segment without a checkpoint lists no entries, so it would pass as complete.
         alone.is_ok_and(|alone| alone.hurt.is_empty() && (from == 0 || alone.told))
     };
-    // Nearly always the whole folder is the log. If it isn't sound, perhaps its newer part is, and says so of itself.
+    // Usually all segments form the WAL. If they do not replay cleanly, look for a self-contained suffix.
     if whole(0) {
         return replay(disk, &segments, visit);
     }
@@ -266,7 +265,7 @@ fn replay(disk: &impl Disk, segments: &[(u64, PathBuf)], visit: &mut Visit<'_>) 
         }
         replay.out.next_seq = seq + 1;
     }
-    // In format 1 the seal came before the next file.
+    // Format 1 wrote the footer before it created the next file.
     if let Some((path, at, 2..)) = &replay.sealed {
         return Err(damaged(path, *at, "is sealed, and the segment after it is missing"));
     }
@@ -276,7 +275,7 @@ fn replay(disk: &impl Disk, segments: &[(u64, PathBuf)], visit: &mut Visit<'_>) 
     Ok(replay.out)
 }
 
-/// A segment that was made and never written to.
+/// Whether the segment has a valid header and only zeros after it.
 pub(super) fn is_blank(file: &[u8]) -> bool {
     Header::read(file).is_ok_and(|header| {
         let rest = file.get(header.len()..).unwrap_or_default();
@@ -295,20 +294,20 @@ pub(super) fn damaged(path: &Path, at: usize, what: impl Into<String>) -> WalErr
 struct Replay<'a, 'b> {
     visit: &'a mut Visit<'b>,
     proof: Proof,
-    /// The form of the segment before, if its header could be read.
+    /// The previous segment's format and salt, if its header was readable.
     before: Option<Form>,
-    /// Where the newest segment was sealed, if it was, and its format.
+    /// Path, end offset and format version of the latest segment, if it has a footer.
     sealed: Option<(PathBuf, usize, u8)>,
     out: Read,
 }
 
 impl Replay<'_, '_> {
-    /// One segment. True: it is sealed.
+    /// Replays one segment. Returns whether it has a footer.
     fn segment(&mut self, seq: u64, path: &Path, file: Vec<u8>, is_tail: bool) -> Result<bool, WalError> {
         let file = Bytes::from(file);
         let header = match Header::read(&file) {
             Ok(header) => header,
-            // The one behind it may tell what was in it.
+            // The next segment's checkpoint may show which groups lost records.
             Err(_) if !is_tail => {
                 self.proof.lost(path, 0);
                 self.before = None;
@@ -333,7 +332,7 @@ impl Replay<'_, '_> {
             Piece::Record(found) => self.record(seq, path, &file, found),
             Piece::Lost { from, .. } => {
                 self.proof.lost(path, from);
-                // In format 1, nothing tells whose it was.
+                // Format 1 has no per-group sequence numbers to attribute the loss.
                 let bare = header.form.version == 1;
                 if bare {
                     Err(damaged(path, from, "can't be read"))
@@ -375,7 +374,7 @@ impl Replay<'_, '_> {
         }
         match found.kind {
             Kind::Seal | Kind::Cut | Kind::Tally => Ok(()),
-            // Copied out: a slice would keep the whole segment in memory for as long as one entry lives.
+            // Copy the payload: a slice would keep the whole segment in memory as long as one entry is live.
             kind => (self.visit)(found.group, kind, Bytes::copy_from_slice(&payload))
                 .map_err(|what| damaged(path, found.from, what)),
         }

@@ -1,32 +1,32 @@
-//! Walking over a segment's bytes: which records are there, and what each place says that holds none.
+//! Scans a WAL segment for records, and classifies unreadable ranges as a torn write or as corruption.
 //!
-//! The writer fsyncs batch *n* before it writes the first byte of batch *n + 1*. So when the process or the machine dies,
-//! only the last batch can be in pieces, and any piece of it may be missing (a disk writes pages in any order). Whatever
-//! else can't be read was once durable, and perhaps promised: that is damage.
+//! The writer fsyncs batch *n* before it writes any of batch *n + 1*. After a crash only the last batch can be
+//! incomplete, and any part of it may be missing, because a disk writes pages in any order. Any other unreadable range
+//! was once durable and possibly acknowledged, so it is corruption.
 //!
-//! Let the first place that can't be read be `?`, and the last record before it belong to batch *b*.
+//! Let `?` be the first unreadable offset, and let the last record before it belong to batch *b*.
 //!
 //! ```text
-//!   … [b][b last] ? …            '?' belongs to b+1.  A whole record of b+2 or later behind it: damage. Else: torn.
-//!   … [b][b]      ? …            '?' belongs to b.    A whole record of b+1 or later behind it: damage. Else: torn.
+//!   … [b][b last] ? …     '?' belongs to b+1.  Corrupt if a valid record of b+2 or later follows, else torn.
+//!   … [b][b]      ? …     '?' belongs to b.    Corrupt if a valid record of b+1 or later follows, else torn.
 //! ```
 //!
-//! What can't be told: rot in the very last batch looks like a torn one, and so does a log whose end the disk rolled back.
-//! The writer keeps that window short: a second after the last batch, and at a close, it adds a tally, and what lies
-//! before a tally isn't the last batch. What is left is Raft's: one replica's copy of what a majority holds.
+//! Bit rot in the last batch looks like a torn write, and so does a tail that the disk rolled back. The writer narrows
+//! this window by appending a tally record as a new last batch, after a second of idleness and at shutdown. Raft
+//! replication covers the remaining risk.
 //!
-//! Deliberately absent: I/O, and judging what damage means (`proof`).
+//! This module does no I/O. `proof` works out which groups the corruption affects.
 
 use super::{
     plant::{self, Plant},
     record::{self, Found, Header, Kind},
 };
 
-/// What lies at a place.
+/// One item of a scan: a record or a corrupt range.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Piece {
     Record(Found),
-    /// Bytes that were durable and can't be read; what follows can.
+    /// A range that was durable but is unreadable, followed by a valid record.
     Lost {
         from: usize,
         to: usize,
@@ -36,16 +36,16 @@ pub(super) enum Piece {
 /// How a segment ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct End {
-    /// The first byte that belongs to no record.
+    /// The offset just past the last record.
     pub(super) at: usize,
     pub(super) sealed: bool,
-    /// A batch was being written here: its pieces may be cut.
+    /// The segment ends in an incomplete batch, which may be truncated.
     pub(super) torn: bool,
-    /// Whether any record is in it.
+    /// The segment has no records.
     pub(super) empty: bool,
 }
 
-/// The walk, from segment to segment.
+/// Scan state that carries over between segments.
 #[derive(Clone, Copy, Default, Debug)]
 pub(super) struct Walk {
     /// Batch and 'last' flag of the newest readable record.
@@ -53,12 +53,12 @@ pub(super) struct Walk {
 }
 
 impl Walk {
-    /// The number of the next batch to be written.
+    /// The number of the next batch to write.
     pub(super) fn next_batch(&self) -> u64 {
         self.last.map_or(1, |(batch, _)| batch + 1)
     }
 
-    /// Walks over a segment. In the last one (`is_tail`) its end may be torn; elsewhere what can't be read is lost.
+    /// Scans one segment into `sink`. Only the last segment (`is_tail`) can have a torn end.
     pub(super) fn segment<E>(
         &mut self,
         file: &[u8],
@@ -96,7 +96,7 @@ impl Walk {
         Ok(end)
     }
 
-    /// The next whole record behind an unreadable place, if what lies between is damage.
+    /// If the unreadable range at `at` is corruption, returns the offset of the next valid record.
     fn beyond(&self, file: &[u8], header: &Header, at: usize, is_tail: bool) -> Option<usize> {
         let durable = match self.last {
             _ if is_tail && plant::is(Plant::DamageTakenForTorn) => return None,

@@ -1,21 +1,18 @@
-//! Segment files: names, creation, preparation in the background, and a reserve for a full disk.
+//! WAL segment files: naming, creation, background preallocation and a reserve for a full disk.
 //!
 //! ```text
 //!   next-N.tmp  zero-filled, fsynced ──.
-//!                                      ├─> header, fsync ──> wal-M.seg, folder fsynced
+//!                                      ├─> header, fsync ──> wal-M.seg, directory fsynced
 //!   reserve-N.tmp, if the disk is full ┘
 //! ```
 //!
-//! A file with a segment's name always has a whole header. The helper thread keeps one file ready and the reserve whole,
-//! and looks at the free room once a second; while the disk is full it tries again at each look, and whenever a segment
-//! was deleted.
+//! A file with a segment's name always has a complete header. The preparer thread keeps one file ready, refills the
+//! reserve and polls free space once a second. On a full disk it retries at each poll and after each segment deletion.
 //!
-//! **An I/O error while a file is prepared** doesn't stop the log: nothing was promised of that file, and the segment in
-//! use is another. The file is thrown away, never synced again, and a new one is begun at the next look. Until one
-//! succeeds the disk counts as ailing (`space`), so that the node leads nothing. If the log needs the file before that,
-//! one last new one is tried, and its error is final.
-//!
-//! Deliberately absent: what is in them.
+//! **An I/O error during preallocation** does not stop the WAL, because the file holds no acknowledged data. The file
+//! is deleted without another fsync, and the next poll starts a new one. Until one succeeds the disk counts as degraded
+//! (`space`), so the node leads no shard. If the writer runs out of files meanwhile, it makes one last attempt, and an
+//! error there is fatal.
 
 use super::{
     Options,
@@ -33,9 +30,9 @@ use std::{
     time::Duration,
 };
 
-/// How often the helper looks at the free room.
+/// Interval between free space polls.
 const LOOK: Duration = Duration::from_secs(1);
-/// Zeros are written in pieces of this size; between two of them the helper sees that it is to stop.
+/// Chunk size for zero-filling. The preparer checks for shutdown between chunks.
 const PIECE: usize = 1 << 20;
 
 /// An open segment.
@@ -49,7 +46,7 @@ pub(super) fn path(dir: &Path, seq: u64) -> PathBuf {
     dir.join(format!("wal-{seq:016}.seg"))
 }
 
-/// The number in a segment's name.
+/// Parses the sequence number from a segment's file name.
 fn number(name: &str) -> Option<u64> {
     name.strip_prefix("wal-")?.strip_suffix(".seg")?.parse().ok()
 }
@@ -65,7 +62,7 @@ pub(super) fn list(disk: &impl Disk, dir: &Path) -> io::Result<Vec<(u64, PathBuf
     Ok(found)
 }
 
-/// Deletes what earlier preparations left.
+/// Deletes preallocated files left by a previous run.
 pub(super) fn sweep(disk: &impl Disk, dir: &Path) -> io::Result<()> {
     for name in disk.names(dir)? {
         if (name.starts_with("next-") || name.starts_with("reserve-")) && name.ends_with(".tmp") {
@@ -84,12 +81,12 @@ type Prepared<F> = (PathBuf, F);
 struct State<F> {
     ready: Option<Prepared<F>>,
     reserve: Vec<Prepared<F>>,
-    /// A full disk made the log take from the reserve, and it isn't whole again.
+    /// A full disk forced the WAL to use the reserve, which has not been refilled yet.
     dipped: bool,
-    /// Why the helper could not make the file that is wanted.
+    /// The error of the last preallocation, if it failed.
     failed: Option<(io::ErrorKind, String)>,
     stop: bool,
-    /// A segment was deleted: look again.
+    /// A segment was deleted, so a retry may succeed.
     freed: bool,
     named: u64,
 }
@@ -103,14 +100,14 @@ struct Pool<D: Disk> {
     changed: Condvar,
 }
 
-/// Makes segments, one ahead of need.
+/// Creates and deletes segments, preallocating one ahead.
 pub(super) struct Preparer<D: Disk> {
     pool: Arc<Pool<D>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl<D: Disk> Preparer<D> {
-    /// Starts the helper if files are to be filled ahead; it ends when the `Preparer` is dropped.
+    /// Starts the preparer thread if `preallocate` is set. It stops when the `Preparer` is dropped.
     pub(super) fn start(disk: D, dir: PathBuf, options: Options, space: Arc<Space>) -> io::Result<Preparer<D>> {
         let state = State {
             ready: None,
@@ -143,7 +140,7 @@ impl<D: Disk> Preparer<D> {
         Ok(Preparer { pool, thread })
     }
 
-    /// Segment `seq`, with room for at least `need` bytes behind its header.
+    /// Creates segment `seq` with at least `need` bytes of space after its header.
     pub(super) fn make(&self, seq: u64, before: u64, batch: u64, need: u64) -> io::Result<Segment<D::File>> {
         let pool = &self.pool;
         let wanted = need + HEADER as u64;
@@ -173,7 +170,7 @@ impl<D: Disk> Preparer<D> {
         Ok(Segment { header, file, capacity })
     }
 
-    /// Deletes segment `seq`. Durable at once: segments go oldest first, and never come back in another order.
+    /// Deletes segment `seq` and syncs the directory, so that a crash cannot reorder deletions and leave a gap.
     pub(super) fn delete(&self, seq: u64) -> io::Result<()> {
         let pool = &self.pool;
         pool.disk.remove(&path(&pool.dir, seq))?;
@@ -189,14 +186,14 @@ impl<D: Disk> Drop for Preparer<D> {
         self.pool.state.lock().stop = true;
         self.pool.changed.notify_all();
         if let Some(thread) = self.thread.take() {
-            // A panic there was a bug, and the panic hook has told it.
+            // The panic hook has already reported any panic of the thread.
             let _ = thread.join();
         }
     }
 }
 
 impl<D: Disk> Pool<D> {
-    /// A file that is ready; waits for it. From the reserve when the disk is full, or fails.
+    /// Waits for the next preallocated file. Falls back to the reserve if preallocation is failing.
     fn take(&self) -> io::Result<Prepared<D::File>> {
         let mut state = self.state.lock();
         loop {
@@ -214,14 +211,14 @@ impl<D: Disk> Pool<D> {
                     return Ok(prepared);
                 }
                 drop(state);
-                // The last word is the disk's, and it may have changed its mind.
+                // Last attempt: the disk may have recovered.
                 return self.fill("next-odd", self.options.segment_bytes);
             }
             self.changed.wait(&mut state);
         }
     }
 
-    /// The helper's life.
+    /// The preparer thread's loop.
     fn prepare(&self) {
         while let Some(what) = self.wanted() {
             self.look();
@@ -252,7 +249,7 @@ impl<D: Disk> Pool<D> {
         }
     }
 
-    /// Waits until there is something to make (its name) or the room is to be looked at (`None`). None at all: stop.
+    /// Waits for work. Returns the name prefix of a file to create, `Some(None)` to poll free space, or `None` to stop.
     fn wanted(&self) -> Option<Option<&'static str>> {
         let mut state = self.state.lock();
         let wants = |state: &State<D::File>| {
@@ -263,7 +260,7 @@ impl<D: Disk> Pool<D> {
         if state.stop {
             return None;
         }
-        // After a failure, once a look is enough.
+        // After a failure, retry only once per poll.
         let quiet = |state: &mut State<D::File>| {
             !state.stop && !state.freed && (state.failed.is_some() || wants(state).is_none())
         };
@@ -272,7 +269,7 @@ impl<D: Disk> Pool<D> {
         (!state.stop).then(|| wants(&state))
     }
 
-    /// Tells how much room there is.
+    /// Polls free space and publishes the pressure level.
     fn look(&self) {
         let free = match self.disk.free(&self.dir) {
             Ok(free) => free,
@@ -283,14 +280,14 @@ impl<D: Disk> Pool<D> {
         };
         let state = self.state.lock();
         let full = state.failed.as_ref().is_some_and(|(kind, _)| is_full(*kind));
-        // One file more is not yet a whole reserve: a disk that gives back a little says `Reserve` on.
+        // Stay at `Reserve` until the reserve is fully refilled, even if the disk had space for one file.
         let used = state.dipped || full && state.reserve.len() < self.options.reserve_segments;
         drop(state);
         self.space.tell(free, self.options.low_water_bytes, used);
         crate::metrics::stalled(self.space.stalled().as_secs_f64());
     }
 
-    /// A new file of `bytes` zeros, durable. On an error nothing is left of it.
+    /// Creates and syncs a file of `bytes` zeros. Deletes it on error.
     fn fill(&self, name: &str, bytes: u64) -> io::Result<Prepared<D::File>> {
         let n = {
             let mut state = self.state.lock();
@@ -301,7 +298,7 @@ impl<D: Disk> Pool<D> {
         match self.zeros(&path, bytes) {
             Ok(file) => Ok((path, file)),
             Err(error) => {
-                // It may not be there at all.
+                // The file may not exist.
                 let _ = self.disk.remove(&path);
                 Err(error)
             }

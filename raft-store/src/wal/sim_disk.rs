@@ -1,11 +1,11 @@
-//! A disk in memory that behaves as badly as a disk may: what isn't synced is lost in pieces, what fails stays failed.
+//! An in-memory disk for fault injection: torn writes, power loss, failed or hung fsyncs and a full disk.
 //!
 //! ```text
 //!   write_at --> cache and `dirty` --sync--> `durable`
-//!   crash:       `durable` and any subset of the dirty sectors; any prefix of the names that weren't synced
+//!   crash:       `durable`, any subset of the dirty sectors, and any prefix of the unsynced directory operations
 //! ```
 //!
-//! For tests and for simulations (`lag_disk`) only: it panics where a file that it made itself is missing.
+//! For tests and simulations (`lag_disk`) only: it panics if one of its own files is missing.
 #![allow(clippy::unwrap_used)]
 
 use crate::wal::disk::{Disk, DiskFile};
@@ -24,11 +24,11 @@ const SECTOR: usize = 512;
 struct Inode {
     cache: Vec<u8>,
     durable: Vec<u8>,
-    /// What was written since the last sync.
+    /// Writes since the last sync.
     dirty: Vec<(usize, Vec<u8>)>,
-    /// An fsync of it failed: what it holds is unknown.
+    /// An fsync of this file failed, so its durable contents are unknown.
     spoilt: bool,
-    /// It was synced once.
+    /// At least one fsync succeeded.
     synced: bool,
 }
 
@@ -38,20 +38,20 @@ enum NameOp {
     Unlink(PathBuf),
 }
 
-/// What goes wrong.
+/// The faults to inject.
 #[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct Faults {
-    /// After so many written bytes the power is gone.
+    /// The power fails after this many more bytes are written.
     pub(crate) dies_after: Option<u64>,
-    /// This fsync, counted from now, fails.
+    /// The nth fsync from now fails.
     pub(crate) sync_fails_at: Option<u64>,
-    /// Bytes that all files together may have.
+    /// Limit on the total size of all files.
     pub(crate) capacity: Option<u64>,
-    /// What `free` says, if not by capacity.
+    /// Overrides the result of `free`, which otherwise follows from `capacity`.
     pub(crate) free: Option<u64>,
-    /// The first fsync of each new file fails: files can't be prepared, all else is well.
+    /// The first fsync of each `.tmp` file fails, which breaks only preallocation.
     pub(crate) spares_fail: bool,
-    /// Fsyncs wait until it is false again.
+    /// Fsyncs block until this is cleared.
     pub(crate) hangs: bool,
 }
 
@@ -65,10 +65,10 @@ struct Sim {
     faults: Faults,
     dead: bool,
     syncs: u64,
-    /// Fsyncs that were asked for after one had failed.
+    /// The number of fsyncs issued after one had failed.
     retried: u64,
     sync_failed: bool,
-    /// Times that a file couldn't grow for want of room.
+    /// The number of writes refused because the disk was full.
     refused: u64,
 }
 
@@ -112,13 +112,13 @@ impl SimDisk {
         self.0.0.lock().retried
     }
 
-    /// Times that a file couldn't grow for want of room.
+    /// The number of writes refused because the disk was full.
     #[cfg(test)]
     pub(crate) fn refused(&self) -> u64 {
         self.0.0.lock().refused
     }
 
-    /// What is left when the power fails: the durable bytes, any of the sectors under way, some of the names.
+    /// Returns the disk after a power loss: synced data, random dirty sectors and a prefix of the directory journal.
     pub(crate) fn crash(&self, rng: &mut impl Rng) -> SimDisk {
         let sim = self.0.0.lock();
         let mut names = sim.durable_names.clone();
@@ -143,7 +143,7 @@ impl SimDisk {
         SimDisk::from(inodes, names, sim.next)
     }
 
-    /// What is left when only the process dies: all of it.
+    /// Returns the disk after a process crash, which loses nothing.
     pub(crate) fn kill(&self) -> SimDisk {
         let sim = self.0.0.lock();
         let inodes = sim.inodes.iter();
@@ -174,24 +174,24 @@ impl SimDisk {
         SimDisk(Arc::new((Mutex::new(sim), Condvar::new())))
     }
 
-    /// How many files there are.
+    /// The number of files.
     pub(crate) fn files(&self) -> usize {
         self.0.0.lock().names.len()
     }
 
-    /// Bytes of all files together.
+    /// The total size of all files.
     pub(crate) fn bytes(&self) -> usize {
         let sim = self.0.0.lock();
         sim.names.values().map(|id| sim.inodes[id].cache.len()).sum()
     }
 
-    /// Bytes of all files together, as far as an fsync made them durable.
+    /// The total size of all files, counting only synced data.
     pub(crate) fn durable_bytes(&self) -> usize {
         let sim = self.0.0.lock();
         sim.names.values().map(|id| sim.inodes[id].durable.len()).sum()
     }
 
-    /// All files whose names end so, and their lengths.
+    /// The paths and sizes of all files with extension `ending`.
     #[cfg(feature = "sim")]
     pub(crate) fn files_of(&self, ending: &str) -> Vec<(PathBuf, usize)> {
         let sim = self.0.0.lock();
@@ -200,7 +200,7 @@ impl SimDisk {
         ours.map(|(path, len)| (path.clone(), len)).collect()
     }
 
-    /// A byte of a file rots, wherever it lies: what was written there says something else from now on.
+    /// Simulates bit rot: flips one bit in both the cached and the durable contents.
     #[cfg(feature = "sim")]
     pub(crate) fn rot(&self, path: &Path, at: usize, bit: u8) {
         let mut sim = self.0.0.lock();
@@ -213,7 +213,7 @@ impl SimDisk {
         }
     }
 
-    /// All segments, by name.
+    /// The paths and contents of all WAL segments, sorted by name.
     pub(crate) fn segments(&self) -> Vec<(PathBuf, Vec<u8>)> {
         let sim = self.0.0.lock();
         let files = sim
@@ -225,7 +225,7 @@ impl SimDisk {
             .collect()
     }
 
-    /// Puts bytes into a file behind everyone's back.
+    /// Creates or overwrites a file durably, bypassing the injected faults.
     pub(crate) fn spoil(&self, path: &Path, bytes: Vec<u8>) {
         let mut sim = self.0.0.lock();
         let id = match sim.names.get(path) {
@@ -409,7 +409,7 @@ impl DiskFile for SimFile {
         inode.synced |= !fails;
         let dirty = std::mem::take(&mut inode.dirty);
         if fails {
-            // As kernels do: the pages count as clean from now on, and were never written.
+            // Like Linux, treat the dirty pages as clean although they were never written.
             return Err(io::Error::from_raw_os_error(5));
         }
         for (at, bytes) in dirty {

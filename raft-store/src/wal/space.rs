@@ -1,19 +1,17 @@
-//! Room on the disk, told before it is gone.
+//! Disk health as the WAL sees it: free space level, write stalls and preallocation errors.
 //!
 //! ```text
-//!   Ample ── free < low_water ──> Low ── a segment couldn't be made, the reserve is in use ──> Reserve
+//!   Ample ── free < low_water ──> Low ── preallocation hit a full disk, reserve in use ──────> Reserve
 //!     ^                            |  ^                                                          |
-//!     '── free > low_water + 1/8 ──'  '──────────────── the reserve is whole again ──────────────'
+//!     '── free > low_water + 1/8 ──'  '─────────────────── reserve refilled ─────────────────────'
 //! ```
 //!
-//! `Low` is the moment to refuse bids: closes, votes and membership go on, and need little. `Reserve` says that only the
-//! segments laid by are left; when they are full the log fails and the node stops, with nothing acknowledged lost.
+//! `Low` is an early warning. At `Reserve` only the reserve segments are left. When they are full the WAL fails and the
+//! node stops, without losing acknowledged writes. Admission control decides what to refuse at each level. Closes,
+//! votes and membership changes need little space and continue.
 //!
-//! Also here, for the same readers: for how long the disk has been busy with the batch that everyone waits for, and whether
-//! it lately failed to prepare a file, and not for want of room (`ailing`). Nothing promised was in that file, so the log
-//! goes on; but the next such answer may be to an fsync that counts, and that one stops the node.
-//!
-//! Deliberately absent: what to refuse. That is for whoever takes in commands.
+//! The disk is degraded (`ailing`) if preallocation failed for a reason other than space. That file held no
+//! acknowledged data, so the WAL continues, but the same error on a commit would stop the node.
 
 use parking_lot::Mutex;
 use std::{
@@ -22,25 +20,25 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// How much room is left.
+/// The free space level of the WAL's disk.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub enum Pressure {
-    /// Enough.
+    /// Enough free space.
     #[default]
     Ample,
-    /// Less than `Options::low_water_bytes` is free: take no bids; closes and membership go on.
+    /// Less than `Options::low_water_bytes` is free.
     Low,
-    /// The disk is full; what is written now goes into the segments laid by.
+    /// The disk is full, and writes go to the reserve segments.
     Reserve,
 }
 
-/// What the writer and its helper tell of the disk.
+/// Disk status, published by the writer and preparer threads.
 pub(super) struct Space {
     pub(super) pressure: watch::Sender<Pressure>,
-    /// When the disk was given the batch that it has in hand.
+    /// Start time of the batch in flight.
     busy: Mutex<Option<Instant>>,
     ailing: AtomicBool,
-    /// Fsyncs of batches, and bytes in them, so far.
+    /// Cumulative batch fsyncs and bytes written.
     syncs: AtomicU64,
     bytes: AtomicU64,
 }
@@ -56,9 +54,9 @@ impl Space {
         }
     }
 
-    /// Tells what is free now, and whether the reserve is in use.
+    /// Updates the pressure level from the free bytes and whether the reserve is in use.
     pub(super) fn tell(&self, free: u64, low_water: u64, reserve_used: bool) {
-        // What is nearly full isn't roomy again one byte later: bids would be refused and taken by turns.
+        // Hysteresis keeps the level, and admission with it, from flapping around the threshold.
         let was_low = *self.pressure.borrow() != Pressure::Ample;
         let enough = low_water.saturating_add(if was_low { low_water / 8 } else { 0 });
         let now = match (reserve_used, free < enough) {
@@ -80,33 +78,33 @@ impl Space {
         }
     }
 
-    /// The disk is given a batch, or is done with it.
+    /// Marks the start or end of a batch write.
     pub(super) fn busy(&self, busy: bool) {
         *self.busy.lock() = busy.then(Instant::now);
     }
 
-    /// A file couldn't be prepared, and not for want of room; or one could again.
+    /// Sets whether the disk is degraded.
     pub(super) fn ails(&self, ailing: bool) {
         self.ailing.store(ailing, Ordering::Relaxed);
     }
 
-    /// Whether the last file that was to be prepared couldn't be.
+    /// Whether the last preallocation failed for a reason other than a full disk.
     pub(super) fn is_ailing(&self) -> bool {
         self.ailing.load(Ordering::Relaxed)
     }
 
-    /// A batch of so many bytes is durable.
+    /// Counts one durable batch.
     pub(super) fn synced(&self, bytes: u64) {
         self.syncs.fetch_add(1, Ordering::Relaxed);
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Fsyncs of batches, and bytes in them, so far.
+    /// Returns the cumulative batch fsyncs and bytes written.
     pub(super) fn done(&self) -> (u64, u64) {
         (self.syncs.load(Ordering::Relaxed), self.bytes.load(Ordering::Relaxed))
     }
 
-    /// For how long the disk has had the batch in hand.
+    /// How long the current batch has been in flight, or zero when idle.
     pub(super) fn stalled(&self) -> Duration {
         self.busy.lock().map_or(Duration::ZERO, |since| since.elapsed())
     }

@@ -1,13 +1,12 @@
-//! The thread that owns the disk: batches in, answers out.
+//! The WAL writer thread: group commit, segment rotation and deletion of unpinned segments.
 //!
-//! It is a thread and no task: `fdatasync` blocks for as long as the disk likes, and a worker of the runtime that blocks
-//! would hold up heartbeats.
+//! It is a thread because `fdatasync` can block indefinitely, and a blocked runtime worker would delay heartbeats.
 //!
-//! Every start begins with a checkpoint behind whatever was recovered, so that a torn one is never the only one, and what
-//! was recovered is no longer the end of the log. Tallies follow every `tally_bytes`, a second after the last batch,
-//! and at the close: see `proof` and `scan` for what hangs on them.
+//! Startup writes a checkpoint after the recovered records, so that a torn checkpoint is never the only one and those
+//! records are no longer the last batch. A tally (per-group record counts) is written every `tally_bytes`, a second
+//! after the last batch, and at shutdown. `proof` and `scan` depend on tallies to detect and attribute corruption.
 //!
-//! Deliberately absent: retries. See `wal` for why an error ends it.
+//! I/O errors are never retried; see `wal`.
 
 use super::{
     Done, Op, Options, Queue, Shared, WalError,
@@ -28,7 +27,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A log that rests for so long gets a tally behind its last batch.
+/// Idle time after which a tally is written behind the last batch.
 const REST: Duration = Duration::from_secs(1);
 
 pub(super) struct Writer<D: Disk> {
@@ -37,7 +36,7 @@ pub(super) struct Writer<D: Disk> {
     space: Arc<Space>,
     preparer: Preparer<D>,
     current: Segment<D::File>,
-    /// Where the free room of `current` begins.
+    /// The write offset in `current`.
     at: u64,
     batch: u64,
     ledger: Ledger,
@@ -46,15 +45,15 @@ pub(super) struct Writer<D: Disk> {
     buffer: Vec<u8>,
 }
 
-/// What is to be done next.
+/// The contents of the next batch.
 pub(super) struct Work {
     pub(super) ops: Vec<Op>,
     pub(super) lazy: BTreeMap<u32, Record>,
-    /// The log rests or closes.
+    /// The WAL is idle or closing, so a tally is due.
     pub(super) rests: bool,
 }
 
-/// A batch that is written, for better or worse, and who waits for it.
+/// The result of writing a batch, and the callbacks that wait for it.
 struct Stored {
     done: Vec<Done>,
     result: io::Result<()>,
@@ -106,7 +105,7 @@ impl<D: Disk> Writer<D> {
         Ok(writer)
     }
 
-    /// A whole checkpoint behind whatever was recovered, and the news of who is hurt.
+    /// Writes a checkpoint after recovery and records which groups are corrupt.
     fn begin(&mut self, hurt: BTreeMap<u32, String>) -> io::Result<()> {
         let room = Ledger::size_of(&self.ledger.checkpoint(), NEW) + NEW.seal();
         if self.current.header.form.version != NEW.version || self.at + room as u64 > self.current.capacity {
@@ -141,7 +140,7 @@ impl<D: Disk> Writer<D> {
         }
     }
 
-    /// Waits for work and takes a batch of it. `None`: closed, and nothing is left.
+    /// Waits for writes or the idle timeout and dequeues a batch. Returns `None` once the WAL is closed and drained.
     fn gather(&self, shared: &Shared) -> Option<Work> {
         let mut queue = shared.queue.lock();
         while queue.ops.is_empty() && !queue.closed {
@@ -154,7 +153,7 @@ impl<D: Disk> Writer<D> {
         self.take(&mut queue)
     }
 
-    /// A batch of what waits. `None`: closed, and nothing is left.
+    /// Dequeues up to `batch_bytes` of writes, but at least one. Returns `None` once the WAL is closed and drained.
     fn take(&self, queue: &mut Queue) -> Option<Work> {
         let mut bytes = 0;
         let form = self.current.header.form;
@@ -164,7 +163,7 @@ impl<D: Disk> Writer<D> {
             first || bytes <= self.options.batch_bytes
         };
         let n = queue.ops.iter().take_while(|(op, _)| fits(op)).count();
-        // Permits go here: what is being written no longer waits in the queue.
+        // Dropping the permits frees queue slots while this batch is written.
         let ops: Vec<Op> = queue.ops.drain(..n).map(|(op, _permit)| op).collect();
         let rests = ops.is_empty();
         let Queue { lazy, closed, .. } = queue;
@@ -173,13 +172,13 @@ impl<D: Disk> Writer<D> {
         (!over).then_some(Work { ops, lazy, rests })
     }
 
-    /// Writes one batch, and answers everyone in it.
+    /// Writes one batch and runs its callbacks.
     pub(super) fn commit(&mut self, work: Work) -> io::Result<()> {
         let stored = self.store(work);
         self.answer(stored)
     }
 
-    /// Writes one batch.
+    /// Writes and syncs one batch without acknowledging it.
     fn store(&mut self, work: Work) -> Stored {
         let Work { ops, lazy, rests } = work;
         let mut records = Vec::with_capacity(ops.len() + lazy.len());
@@ -201,7 +200,7 @@ impl<D: Disk> Writer<D> {
             self.write(&records)
         };
         if result.is_ok() {
-            // Before anything that may begin another segment.
+            // Must precede anything that may rotate the segment: `current` still holds the rewritten entries.
             for group in rewritten {
                 let here = self.current.header.seq + u64::from(plant::is(Plant::RewroteTooFar));
                 self.ledger.forget_before(group, here);
@@ -213,7 +212,7 @@ impl<D: Disk> Writer<D> {
         Stored { done, result }
     }
 
-    /// Answers everyone in a batch; then what nobody needs any more can go.
+    /// Runs the batch's callbacks, then deletes unpinned segments.
     fn answer(&mut self, stored: Stored) -> io::Result<()> {
         let Stored { done, result } = stored;
         #[cfg(feature = "sim")]
@@ -232,20 +231,20 @@ impl<D: Disk> Writer<D> {
         self.drop_free()
     }
 
-    /// A tally as a batch of its own: what lies before it isn't the end of the log any more.
+    /// Writes a tally as a separate batch, so that corruption before it cannot be mistaken for a torn tail.
     fn rest(&mut self) -> io::Result<()> {
         self.make_room(self.ledger.tally_size(self.current.header.form))?;
-        // Told after any roll: a checkpoint counts too.
+        // Build the tally after any rotation, because checkpoint records advance the counts.
         let tally = self.ledger.tally();
         self.put(&[&tally], false)
     }
 
-    /// One batch of records: written, synced, accounted for.
+    /// Writes and syncs `records` as one batch, then adds them to the ledger.
     fn write(&mut self, records: &[Record]) -> io::Result<()> {
         let form = self.current.header.form;
         let size = Ledger::size_of(records, form);
         self.make_room(size + self.ledger.tally_size(form))?;
-        // Told after any roll: a checkpoint counts too.
+        // Build the tally after any rotation, because checkpoint records advance the counts.
         let due = self.untallied > 0 && self.untallied + size as u64 > self.options.tally_bytes;
         let tally = due.then(|| self.ledger.tally());
         let batch: Vec<&Record> = tally.iter().chain(records).collect();
@@ -265,7 +264,7 @@ impl<D: Disk> Writer<D> {
         Ok(())
     }
 
-    /// Puts records on disk as one batch. Copies (of a checkpoint) say nothing new.
+    /// Encodes, writes and fsyncs one batch. `copies` flags its records as checkpoint copies.
     fn put(&mut self, records: &[&Record], copies: bool) -> io::Result<()> {
         self.buffer.clear();
         let form = self.current.header.form;
@@ -294,13 +293,13 @@ impl<D: Disk> Writer<D> {
         self.at += self.buffer.len() as u64;
         self.batch += 1;
         if records.iter().any(|record| record.kind == Kind::Tally) {
-            // The copies behind a checkpoint's tally want one behind them too, or they would be the end of the log.
+            // A checkpoint's copies follow its tally, so they need another tally after them.
             self.untallied = u64::from(copies);
         }
         Ok(())
     }
 
-    /// Goes on in the next segment, which begins with a checkpoint and has room for `need` more bytes.
+    /// Rotates to a new segment that starts with a checkpoint and has space for `need` more bytes.
     fn roll(&mut self, need: usize) -> io::Result<()> {
         let header = self.current.header;
         let checkpoint = self.ledger.checkpoint();
@@ -311,7 +310,7 @@ impl<D: Disk> Writer<D> {
         if first {
             self.put(&[&seal], false)?;
         }
-        // The seal takes a batch of its own, and comes after the file: a seal without a next segment means a lost one.
+        // The footer is its own batch, written once the next file exists: a footer with no successor means data loss.
         let batch = self.batch + u64::from(!first);
         let next = self
             .preparer
@@ -325,7 +324,7 @@ impl<D: Disk> Writer<D> {
         self.put(&checkpoint.iter().collect::<Vec<_>>(), true)
     }
 
-    /// Deletes the oldest segments while nothing lives in them.
+    /// Deletes the oldest segments as long as they hold no live entries.
     fn drop_free(&mut self) -> io::Result<()> {
         while let Some((&seq, groups)) = self.ledger.pins.first_key_value() {
             let lives = !groups.is_empty() && !plant::is(Plant::DroppedPinned);
@@ -347,7 +346,7 @@ impl<D: Disk> Writer<D> {
         }
     }
 
-    /// The disk failed: nothing more is written, and everyone who waits is told.
+    /// Stops the WAL after a disk error and fails all queued writes.
     fn fail(self, shared: &Shared, error: &io::Error) {
         tracing::error!(%error, dir = %self.dir.display(), "the log's disk failed: this node must stop");
         let mut queue = shared.queue.lock();
@@ -364,8 +363,8 @@ impl<D: Disk> Writer<D> {
 
 #[cfg(feature = "sim")]
 impl Writer<super::lag_disk::LagDisk> {
-    /// The thread's life, as a task: where the thread would wait for the disk, time passes. What was written meanwhile is
-    /// lost by a crash, in whole or in part; nobody has been answered.
+    /// The writer loop as a simulation task, which sleeps for the fsync latency. A crash during the sleep loses some or
+    /// all of the batch, which has not been acknowledged yet.
     pub(super) async fn run_as_task(mut self, shared: Arc<Shared>, disk: super::lag_disk::LagDisk) {
         while let Some(work) = self.gather_as_task(&shared).await {
             let stored = self.store(work);
@@ -399,7 +398,7 @@ impl Writer<super::lag_disk::LagDisk> {
     }
 }
 
-/// What new segments are written in; sizes don't depend on the salt.
+/// The format of new segments, for size calculations. Sizes do not depend on the salt.
 const NEW: Form = Form {
     version: super::record::VERSION,
     salt: 0,

@@ -1,4 +1,4 @@
-//! A transfer that is cut anywhere, damaged anywhere, or finds no room: in the end the same file is here, or none.
+//! Snapshot transfers under interruption, corruption and a full disk end with an identical file or with none.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
@@ -16,7 +16,7 @@ use std::path::Path;
 const DIR: &str = "/snapshots";
 const PIECE: usize = 64;
 
-/// A snapshot's file up to `index`.
+/// The bytes of a snapshot file at `index`.
 fn file(index: u64) -> Vec<u8> {
     parts(index, 1_000).concat()
 }
@@ -34,7 +34,7 @@ fn open(disk: &SimDisk, id: Id) -> Incoming<SimDisk> {
     Incoming::open(disk.clone(), Path::new(DIR), id).unwrap()
 }
 
-/// Sends pieces from what is here, at most `pieces`.
+/// Sends at most `pieces` chunks, starting at the receiver's offset.
 fn send(incoming: &mut Incoming<SimDisk>, file: &[u8], pieces: usize) -> Result<(), PieceError> {
     for _ in 0..pieces {
         let at = incoming.have() as usize;
@@ -47,7 +47,7 @@ fn send(incoming: &mut Incoming<SimDisk>, file: &[u8], pieces: usize) -> Result<
     Ok(())
 }
 
-/// Finishes, installs, and reads back what was installed.
+/// Finishes and installs the transfer, then checks the installed file.
 fn arrive(disk: &SimDisk, incoming: Incoming<SimDisk>, file: &[u8]) {
     let (_, stored) = incoming.finish().unwrap();
     let dir = SnapshotDir {
@@ -71,12 +71,12 @@ fn a_transfer_cut_at_every_piece_goes_on_where_it_was() {
         for again in cut..=pieces {
             let disk = SimDisk::default();
             send(&mut open(&disk, id(&file, 3)), &file, cut).unwrap();
-            // Another connection, perhaps another leader: the same bytes.
+            // Resume on a new connection, possibly from a new leader.
             let mut second = open(&disk, id(&file, 3));
             assert_eq!(second.have(), (cut * PIECE).min(file.len()) as u64, "cut at {cut}");
             send(&mut second, &file, again - cut).unwrap();
             drop(second);
-            // This process was killed.
+            // Resume after the receiver was killed.
             let disk = disk.kill();
             let mut third = open(&disk, id(&file, 3));
             assert_eq!(third.have(), (again * PIECE).min(file.len()) as u64, "cut at {again}");
@@ -136,13 +136,13 @@ fn pieces_out_of_place_or_too_long_are_refused() {
     );
 }
 
-/// Every piece was right, and the disk changed one afterwards; or the sender's id doesn't fit its bytes.
+/// Every chunk was valid, but the disk corrupted the file afterwards, or the sender's id does not match its bytes.
 #[test]
 fn a_whole_that_is_damaged_is_thrown_away() {
     let file = file(3);
     for at in 0..file.len() {
         if (28..32).contains(&at) {
-            // Four bytes that mean nothing.
+            // Header padding, which the checksum does not cover.
             continue;
         }
         let disk = SimDisk::default();
@@ -189,7 +189,7 @@ fn a_full_disk_refuses_and_gets_its_room_back() {
     }
 }
 
-/// Pieces aren't synced one by one: after a power cut what is here may be anything, and is never installed.
+/// Chunks are not synced individually, so a power loss can corrupt the partial file. It must then never be installed.
 #[test]
 fn after_a_power_cut_the_file_is_right_or_thrown_away() {
     let file = file(3);

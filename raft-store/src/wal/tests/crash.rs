@@ -1,8 +1,8 @@
-//! Random lives of a log on a disk that dies at any byte: what recovery finds is what was said, up to a point that lies
-//! behind all that was acknowledged.
+//! Randomized crash tests: recovery must return a prefix of the writes that includes every acknowledged one.
 //!
-//! One seed is a log of several lives. Each life does random ops and ends by losing power at a byte, by a failed fsync, by
-//! a full disk, by a kill, or well; the next life must find the model's state.
+//! Each seed restarts one WAL several times. A run (`life`) writes random operations and ends in a power loss at any
+//! byte, a failed fsync, a full disk, a kill or a clean shutdown. The next run checks the recovered state against the
+//! model.
 
 use super::model::{Model, Script, State, say};
 use crate::wal::{
@@ -29,7 +29,7 @@ pub(super) const TINY: Options = Options {
     low_water_bytes: 0,
 };
 
-/// A writer without its thread: a test says when a batch is a batch.
+/// Opens a writer without its thread, so that the test controls batch boundaries.
 pub(super) fn open(disk: &SimDisk) -> Result<(Writer<SimDisk>, State), WalError> {
     open_with(disk, TINY)
 }
@@ -45,7 +45,7 @@ pub(super) fn open_with(disk: &SimDisk, options: Options) -> Result<(Writer<SimD
     Ok((writer, state))
 }
 
-/// One random batch. False: the disk failed.
+/// Commits one random batch. Returns false if the disk failed.
 pub(super) fn batch(
     writer: &mut Writer<SimDisk>,
     rng: &mut impl Rng,
@@ -80,7 +80,7 @@ pub(super) fn batch(
     result.is_ok()
 }
 
-/// How a life ends.
+/// How a run ends.
 #[derive(Clone, Copy, Debug)]
 enum Death {
     Power,
@@ -110,7 +110,7 @@ fn life(disk: &SimDisk, rng: &mut StdRng, model: &mut Model, what: &str) -> (Sim
     let opened = open(disk);
     let (mut writer, found) = match opened {
         Ok(opened) => opened,
-        // It died while it recovered; what was there must still be there.
+        // The fault hit during recovery. The next run must still find the same data.
         Err(WalError::Io { .. }) => return (disk.crash(rng), death),
         Err(damaged) => panic!("{what}: {death:?}: {damaged}"),
     };

@@ -1,8 +1,8 @@
-//! Files that aren't what they were: torn ends, flipped bits, misplaced blocks, segments from elsewhere.
+//! Corruption tests: torn tails, bit flips, misplaced blocks, and missing or foreign segments.
 //!
-//! Every test spoils a whole, well closed (or freshly killed) log in one way and opens it. Then one of three is true, and
-//! nothing else: the log doesn't open; or the groups that it names as hurt are, and the others are what they were to the
-//! byte; or, at the torn end only, what was in the last batch is gone.
+//! Each test corrupts a valid WAL, either cleanly closed or just killed, and reopens it. Only three outcomes are
+//! allowed: the WAL fails to open; it reports some groups as corrupt and recovers the others exactly; or, for a torn
+//! tail, it loses only records of the last batch.
 
 use super::{
     crash::{DIR, TINY, batch, open, open_with},
@@ -26,11 +26,11 @@ const BLOCK: usize = 4096;
 pub(super) struct Grown {
     pub(super) disk: SimDisk,
     pub(super) state: State,
-    /// What was acknowledged at each moment, and the files then.
+    /// The acknowledged state and the segment files after each batch.
     moments: Vec<(State, Vec<(PathBuf, Vec<u8>)>)>,
 }
 
-/// A log after some batches. Well closed: nothing in it is the last batch any more.
+/// Builds a WAL from random batches. `well` adds the final tally of a clean shutdown.
 fn grown(seed: u64, batches: usize, well: bool) -> Grown {
     grown_in(seed, batches, well, TINY.segment_bytes)
 }
@@ -69,17 +69,17 @@ pub(super) fn records(file: &[u8]) -> Vec<Found> {
     out
 }
 
-/// What came of a spoilt log.
+/// Counts the outcomes of opening corrupted WALs.
 #[derive(Default, Debug)]
 struct Tally {
     refused: usize,
-    /// Opened with groups hurt, and others not.
+    /// The WAL opened and reported corrupt groups.
     hurt: usize,
     unharmed: usize,
 }
 
 impl Tally {
-    /// Opens `disk` and holds it against what was acknowledged.
+    /// Opens `disk`, compares the intact groups with the acknowledged `state` and returns the corrupt ones.
     fn check(&mut self, disk: &SimDisk, state: &State, what: &str) -> BTreeSet<u32> {
         match open(disk) {
             Err(WalError::Damaged { .. }) => {
@@ -114,7 +114,7 @@ impl Tally {
     }
 }
 
-/// Who is hurt stays hurt, and who isn't goes on.
+/// Checks that a second recovery reports the same corrupt groups and keeps the others intact.
 fn again(disk: &SimDisk, state: &State, hurt: &BTreeSet<u32>, what: &str) {
     let (_, found) = open(&disk.kill()).unwrap_or_else(|error| panic!("{what}, again: {error}"));
     for (group, of) in &found {
@@ -134,7 +134,7 @@ fn a_torn_tail_is_cut_at_every_byte() {
         let last = all.last().unwrap().mark.batch;
         let from = all.iter().find(|found| found.mark.batch == last).unwrap().at;
         let to = all.last().unwrap().next();
-        // A tally of its own says nothing new.
+        // A batch with only a tally changes no group's state.
         let said = all
             .iter()
             .any(|found| found.mark.batch == last && found.kind.is_of_group());
@@ -154,7 +154,7 @@ fn a_torn_tail_is_cut_at_every_byte() {
                 disk.spoil(&path, torn_file);
                 let what = format!("seed {seed}, {torn} at {at} of {from}..{to}");
                 let (mut writer, found) = open(&disk).unwrap_or_else(|error| panic!("{what}: {error}"));
-                // Every record of the last batch that is still there in order may be kept; those before must be.
+                // Any prefix of the last batch may survive. All earlier batches must.
                 let mut kept = before.clone();
                 let mut states = vec![kept.clone()];
                 for found in all.iter().filter(|found| found.mark.batch == last) {
@@ -162,7 +162,7 @@ fn a_torn_tail_is_cut_at_every_byte() {
                     states.push(kept.clone());
                 }
                 assert!(states.contains(&found), "{what}: {found:?}");
-                // Life goes on behind the cut, and the next recovery finds both.
+                // Writes after the truncation must survive the next recovery too.
                 let (mut model, mut script) = (Model::from(found.clone()), Script::new(found));
                 assert!(batch(
                     &mut writer,
@@ -178,8 +178,8 @@ fn a_torn_tail_is_cut_at_every_byte() {
     }
 }
 
-/// Each bit of one flip a byte, in every byte of every segment. Damage to a record hurts its group at most; damage to what
-/// is of no group hurts none.
+/// Flips one bit in each byte of each segment. A corrupt record affects at most its own group, and a record without a
+/// group affects none.
 #[test]
 fn a_flip_in_any_byte_hurts_the_group_that_it_touches_and_no_other() {
     let log = grown_in(11, 7, true, 1800);
@@ -242,7 +242,7 @@ fn swapped_lost_and_duplicated_blocks_are_noticed() {
         disk.spoil(&path, file);
     };
     let mut tally = Tally::default();
-    // The very end of the log: what is gone from there on looks as if it had never been written.
+    // Skip the last block: a loss there looks like data that was never written.
     let (tail, end) = (
         files.len() - 1,
         records(&files.last().unwrap().1).last().unwrap().next(),
@@ -279,7 +279,7 @@ fn an_old_segment_that_comes_back_is_noticed_or_harmless() {
         for (path, file) in files {
             let disk = log.disk.kill();
             if path == tail {
-                // The end rolled back: that can't be told. But what is found is what once was, nothing else.
+                // A rolled-back tail is undetectable, but the result must be a state that once existed.
                 disk.spoil(path, file.clone());
                 let (_, found) = open(&disk).unwrap();
                 let was = log.moments.iter().any(|(state, _)| *state == found);
@@ -322,7 +322,7 @@ fn a_missing_segment_is_noticed() {
     }
 }
 
-/// A segment of the same number from another log: another life of this folder, or another node's.
+/// The foreign segment has the same number, as one from an earlier WAL in this directory or from another node could.
 #[test]
 fn a_segment_of_another_log_is_refused() {
     let (log, other) = (grown(41, 60, true), grown(43, 60, true));
@@ -338,7 +338,7 @@ fn a_segment_of_another_log_is_refused() {
     }
 }
 
-/// What a hurt group's replica left behind is over once the group is born again under a fresh id.
+/// Recreating the replica under a new id clears the corrupt flag and the old entries.
 #[test]
 fn a_fresh_birth_ends_the_hurt() {
     let log = grown(11, 60, true);
@@ -369,7 +369,7 @@ fn a_fresh_birth_ends_the_hurt() {
     assert!(!found[&victim.group].hurt && found[&victim.group].entries.is_empty());
 }
 
-/// The log of the release before: read as it was, then gone on with in the new format.
+/// A format 1 WAL is recovered and then continued in format 2.
 #[test]
 fn a_log_of_format_1_goes_on() {
     let form = record::Form { version: 1, salt: 77 };
@@ -411,7 +411,7 @@ fn a_log_of_format_1_goes_on() {
     model.check(&found, "the old log, gone on with");
 }
 
-/// Several wounds at once, of any size, anywhere before the last batch.
+/// Corrupts several random ranges at once, anywhere before the last batch.
 #[test]
 fn many_random_wounds_are_noticed() {
     let mut tally = Tally::default();

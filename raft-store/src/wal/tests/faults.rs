@@ -1,4 +1,4 @@
-//! Disks that fail, fill up and hang under the real writer thread.
+//! Tests of the real writer thread on a disk that fails, fills up or hangs.
 
 use crate::wal::{
     Kind, Options, Pressure, Record, Wal,
@@ -28,8 +28,8 @@ fn open(disk: &SimDisk) -> (Wal, usize) {
     (wal, entries)
 }
 
-/// Waits until the helper has all its files: the log's one, the next, the reserve. Durable, since a fault that comes between a
-/// file's last byte and its fsync would still hit the preparation.
+/// Waits until the current, next and reserve files are durable. Otherwise a fault injected between a file's last write
+/// and its fsync would hit the preallocation.
 async fn laid_by(disk: &SimDisk) {
     while disk.durable_bytes() < AHEAD.segment_bytes as usize * (2 + AHEAD.reserve_segments) {
         tokio::task::yield_now().await;
@@ -40,8 +40,8 @@ fn entry(index: u64) -> Record {
     Record::new(1, Kind::Entry, index.to_le_bytes().to_vec(), Bytes::from(vec![7; 2000]))
 }
 
-/// The write fails, everyone who waits fails, the host is told why, and the fsync isn't tried again: a second one would
-/// say 'done' of pages that were dropped.
+/// The write and all later ones fail, and the host is notified. The fsync is not retried, because a retry would report
+/// success for dropped pages.
 #[tokio::test]
 async fn a_failed_fsync_is_final() {
     let disk = SimDisk::default();
@@ -63,7 +63,7 @@ async fn a_failed_fsync_is_final() {
     assert_eq!(entries, 1, "what was acknowledged, and only that");
 }
 
-/// While an fsync hangs nobody is answered, and the stall can be seen; when it ends, all are.
+/// No write is acknowledged while an fsync hangs, and `stalled` shows it. All writes complete afterwards.
 #[tokio::test]
 async fn a_hanging_fsync_acknowledges_nothing_and_is_seen() {
     let disk = SimDisk::default();
@@ -97,8 +97,8 @@ async fn a_hanging_fsync_acknowledges_nothing_and_is_seen() {
     wal.close();
 }
 
-/// A disk that fills up: told early, then the segments laid by are used, then the log fails, and nothing that was
-/// acknowledged is gone. Room that comes back is taken.
+/// As the disk fills, the WAL warns, uses the reserve and finally fails without losing acknowledged writes. It works
+/// again once space is freed.
 #[tokio::test]
 async fn a_full_disk_is_told_early_and_the_reserve_is_used() {
     let disk = SimDisk::default();
@@ -113,7 +113,7 @@ async fn a_full_disk_is_told_early_and_the_reserve_is_used() {
     });
     pressure.wait_for(|now| *now == Pressure::Low).await.unwrap();
     wal.write(vec![entry(1)]).await.unwrap();
-    // Not a byte more: the prepared segment and the reserve are all there is.
+    // No file can grow, so only the preallocated segment and the reserve remain.
     disk.set(Faults {
         capacity: Some(0),
         ..Faults::default()
@@ -123,7 +123,7 @@ async fn a_full_disk_is_told_early_and_the_reserve_is_used() {
         index += 1;
         assert!(index < 100);
         if index == 8 {
-            // By now the prepared segment is in use, and what follows comes out of the reserve.
+            // The preallocated segment is in use by now, so further segments come from the reserve.
             pressure.wait_for(|now| *now == Pressure::Reserve).await.unwrap();
         }
     }
@@ -162,7 +162,7 @@ async fn room_that_comes_back_refills_the_reserve() {
     wal.close();
 }
 
-/// Room for one file isn't room for the reserve: a disk that gives back a little is still said to be full.
+/// Freeing space for one file does not refill the reserve, so the level stays at `Reserve`.
 #[tokio::test]
 async fn the_reserve_is_in_use_until_it_is_whole() {
     let disk = SimDisk::default();
@@ -195,8 +195,8 @@ async fn the_reserve_is_in_use_until_it_is_whole() {
     wal.close();
 }
 
-/// EIO where nothing promised is at stake: the log goes on, says that it ails, never syncs a file again whose fsync failed,
-/// and is well once a new file could be made.
+/// After an EIO during preallocation the WAL continues, reports a degraded disk and never syncs that file again. It is
+/// healthy again once a new file can be created.
 #[tokio::test]
 async fn a_file_that_cannot_be_prepared_is_thrown_away_and_a_new_one_made() {
     let disk = SimDisk::default();
@@ -234,7 +234,7 @@ async fn a_file_that_cannot_be_prepared_is_thrown_away_and_a_new_one_made() {
     assert_eq!(entries, 40);
 }
 
-/// The same, and it never gets well: what was laid by is used, then one last new file is tried, and that error is final.
+/// If preallocation keeps failing, the WAL uses its spare files and then stops after one last attempt.
 #[tokio::test]
 async fn a_disk_that_never_prepares_again_ends_the_log_when_it_needs_a_file() {
     let disk = SimDisk::default();
@@ -250,7 +250,7 @@ async fn a_disk_that_never_prepares_again_ends_the_log_when_it_needs_a_file() {
         index += 1;
         assert!(index < 100);
     }
-    // Three entries fit into a segment; the one in use, the prepared one and the reserve are four.
+    // A segment holds three entries, and there are four segments: current, next and two in reserve.
     assert!(index >= 10, "what was laid by took nothing: {index}");
     wal.failed().wait_for(Option::is_some).await.unwrap();
     wal.close();

@@ -1,4 +1,4 @@
-//! Losses that random damage seldom makes: each the smallest log in which one step of recovery is all that notices it.
+//! Data loss that random corruption rarely produces. Each test is a minimal WAL that only one recovery check catches.
 
 use super::{
     crash::{TINY, open, open_with},
@@ -14,7 +14,7 @@ use crate::wal::{
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// No tallies of the writer's own accord.
+/// Disables the periodic tallies.
 const QUIET: Options = Options {
     tally_bytes: 1 << 20,
     ..TINY
@@ -40,7 +40,7 @@ fn commit(writer: &mut Writer<SimDisk>, batches: Vec<Vec<Record>>, rests: bool) 
     }
 }
 
-/// Flips a bit of the first record that `is` what is meant.
+/// Flips a bit in the first record, other than a checkpoint copy, that matches `is`.
 fn flip(disk: &SimDisk, is: impl Fn(u32, Kind, &[u8]) -> bool) {
     let (path, mut file) = disk.segments().pop().unwrap();
     let all = records(&file);
@@ -60,7 +60,7 @@ fn hurt(state: &State) -> Vec<u32> {
     hurt.map(|(group, _)| *group).collect()
 }
 
-/// Its entries are all there, and so is the tally: only its number tells that something between them is gone.
+/// All entries are present and the tally matches, so only the gap in sequence numbers reveals the lost vote.
 #[test]
 pub(super) fn a_vote_lost_between_others_is_noticed() {
     let disk = SimDisk::default();
@@ -79,7 +79,7 @@ pub(super) fn a_vote_lost_between_others_is_noticed() {
     assert_eq!(hurt(&found), [1]);
 }
 
-/// Nobody can say whose the damage is: the log must not open as if it were nobody's.
+/// Corruption that cannot be attributed to a group must prevent the WAL from opening.
 #[test]
 pub(super) fn damage_that_no_tally_follows_is_refused() {
     let disk = SimDisk::default();
@@ -98,7 +98,7 @@ pub(super) fn damage_that_no_tally_follows_is_refused() {
     assert!(matches!(opened, Err(WalError::Damaged { .. })), "{opened:?}");
 }
 
-/// The segment in which a vote was lost goes when others need it no more. That the vote was lost must not go with it.
+/// The corrupt flag must outlive the segment in which the vote was lost.
 #[test]
 pub(super) fn who_is_hurt_stays_so_when_the_damaged_segment_is_gone() {
     let disk = SimDisk::default();
@@ -128,8 +128,8 @@ pub(super) fn who_is_hurt_stays_so_when_the_damaged_segment_is_gone() {
     assert_eq!(hurt(&found), [1]);
 }
 
-/// Behind the torn place of a batch, whole pieces of it may lie. The log goes on over them, and at some length of what is
-/// written next its end meets the beginning of such a piece: it must not be there any more.
+/// Valid records of a torn batch may follow the torn offset. For some length of the next write, the WAL would end
+/// exactly at one of them, so recovery must have erased it.
 #[test]
 pub(super) fn what_was_cut_never_comes_back() {
     let disk = SimDisk::default();
@@ -154,7 +154,7 @@ pub(super) fn what_was_cut_never_comes_back() {
     }
 }
 
-/// A crash while the next segment begins leaves it blank. It is no log of its own, however damaged the one before is.
+/// A crash during rotation leaves a blank segment. Recovery must not treat the corrupt one before it as a stray.
 #[test]
 fn damage_before_a_segment_that_was_only_begun_hurts_one_group() {
     let disk = SimDisk::default();

@@ -1,4 +1,4 @@
-//! The log on real files: what survives, what is cut, and what is refused.
+//! WAL tests on real files: recovery, segment rotation and deletion, failures, and golden bytes of the format.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod crash;
@@ -27,7 +27,7 @@ const SMALL: Options = Options {
     low_water_bytes: 0,
 };
 
-/// A record as recovery tells it.
+/// A record as recovery reports it.
 type Told = (u32, Kind, Vec<u8>);
 
 fn entry(group: u32, index: u64, body: &[u8]) -> Record {
@@ -57,7 +57,7 @@ fn open(dir: &Path, options: Options) -> Result<(Wal, Vec<Told>), WalError> {
     Ok((wal, all))
 }
 
-/// Writes each list of records as a batch of its own.
+/// Writes each list of records as a separate batch.
 async fn fill(dir: &Path, options: Options, batches: &[Vec<Record>]) {
     let (wal, _) = open(dir, options).unwrap();
     for batch in batches {
@@ -168,7 +168,7 @@ async fn after_a_close_writes_fail() {
     assert!(wal.write(vec![entry(1, 0, b"late")]).await.is_err());
 }
 
-/// A disk that fails once is not asked again: nothing more is written, everyone is told, and the host can see why.
+/// After one disk error the WAL stops: writes fail without a retry, and `failed` gives the cause.
 #[tokio::test]
 async fn a_failed_disk_ends_the_log() {
     let dir = tempfile::tempdir().unwrap();
@@ -176,7 +176,7 @@ async fn a_failed_disk_ends_the_log() {
     wal.write(vec![entry(1, 0, b"kept")]).await.unwrap();
     let mut failed = wal.failed();
     assert_eq!(*failed.borrow_and_update(), None);
-    // Without its folder, the log can't make its next segment.
+    // Without its directory, the WAL cannot create the next segment.
     std::fs::remove_dir_all(dir.path()).unwrap();
     assert!(wal.write(vec![entry(1, 1, &[1; 5000])]).await.is_err());
     failed.changed().await.unwrap();
@@ -206,7 +206,7 @@ async fn prepared_segments_hold_the_same_log() {
     assert_eq!(found, batches.iter().map(|batch| told(&batch[0])).collect::<Vec<_>>());
 }
 
-/// A block that the disk put where another belongs holds no record, in another segment or in its own.
+/// A record is invalid at any other offset and in any other segment, which detects misdirected disk writes.
 #[test]
 fn a_record_is_one_only_in_its_place() {
     let form = Form { version: 2, salt: 5 };
@@ -230,7 +230,7 @@ fn a_record_is_one_only_in_its_place() {
     );
 }
 
-/// Disk format 2. If this test must change, the version must, and the old form must still be read.
+/// Pins WAL format 2. Changing these bytes requires a new format version, and the old one must stay readable.
 #[test]
 fn golden_bytes_of_a_record_and_a_header() {
     let mut out = Vec::new();
@@ -262,7 +262,7 @@ fn golden_bytes_of_a_record_and_a_header() {
     );
 }
 
-/// Disk format 1, as its own release wrote it: it is still read.
+/// Bytes written by a format 1 build must stay readable.
 #[test]
 fn golden_bytes_of_format_1_are_read() {
     let bytes = |hex: &str| -> Vec<u8> {

@@ -1,10 +1,10 @@
-//! The dumbest log that is right: a list of records, and what each group is after the first `k` of them.
+//! A reference model of the WAL: a list of records, and each group's state after the first `k` of them.
 
 use crate::wal::{Kind, Record};
 use rand::{Rng, RngExt};
 use std::collections::BTreeMap;
 
-/// What a group is, as far as the log knows.
+/// One group's state as the WAL stores it.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(super) struct GroupState {
     pub(super) born: Option<Vec<u8>>,
@@ -12,11 +12,11 @@ pub(super) struct GroupState {
     pub(super) commit: Option<Vec<u8>>,
     pub(super) purge: Option<Vec<u8>>,
     pub(super) entries: BTreeMap<u64, Vec<u8>>,
-    /// Named as hurt by recovery.
+    /// Recovery reported the group as corrupt.
     pub(super) hurt: bool,
 }
 
-/// Short: a payload is told by its checksum.
+/// Prints checksums instead of payloads, for brevity.
 impl std::fmt::Debug for GroupState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let short = |payload: &Option<Vec<u8>>| payload.as_ref().map(|p| crc32c::crc32c(p));
@@ -37,7 +37,7 @@ impl std::fmt::Debug for GroupState {
 
 pub(super) type State = BTreeMap<u32, GroupState>;
 
-/// Says one record.
+/// Applies one record to `state`.
 pub(super) fn say(state: &mut State, group: u32, kind: Kind, payload: &[u8]) {
     let of = state.entry(group).or_default();
     let index = payload.first_chunk::<8>().map_or(0, |b| u64::from_le_bytes(*b));
@@ -66,7 +66,7 @@ pub(super) fn say_record(state: &mut State, record: &Record) {
     say(state, record.group, record.kind, &payload);
 }
 
-/// What the log was told, and how much of it was acknowledged.
+/// The records submitted to the WAL, and how many of them were acknowledged.
 #[derive(Clone, Default)]
 pub(super) struct Model {
     base: State,
@@ -75,7 +75,7 @@ pub(super) struct Model {
 }
 
 impl Model {
-    /// A life that begins with what recovery found.
+    /// Starts a model from a recovered state.
     pub(super) fn from(base: State) -> Model {
         Model {
             base,
@@ -101,8 +101,8 @@ impl Model {
         self.after(self.acked)
     }
 
-    /// Nothing acknowledged is lost, nothing is invented: `found` is the state after some number of records, at least
-    /// all that were acknowledged.
+    /// Asserts that `found` is the state after some prefix of the submitted records, and that this prefix includes all
+    /// acknowledged ones.
     pub(super) fn check(&self, found: &State, what: &str) {
         let mut state = self.acknowledged();
         if state == *found {
@@ -123,7 +123,7 @@ impl Model {
     }
 }
 
-/// Ops of a few groups, as their logs could make them.
+/// Generates random, valid Raft log operations for a few groups.
 pub(super) struct Script {
     pub(super) state: State,
     lives: u64,
@@ -138,7 +138,7 @@ impl Script {
         Record::new(group, kind, payload, bytes::Bytes::new())
     }
 
-    /// The next op of some group: its records, and whether they are a rewrite of all that lives.
+    /// Returns a random group's next records, and the group's id if they rewrite all its live entries.
     pub(super) fn next(&mut self, rng: &mut impl Rng, groups: u32) -> (Vec<Record>, Option<u32>) {
         let group = rng.random_range(0..groups);
         let of = self.state.entry(group).or_default().clone();

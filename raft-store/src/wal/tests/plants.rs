@@ -1,9 +1,9 @@
-//! Each mistake that the log could easily make is made on purpose, and a test of the log must fail over it.
+//! Mutation tests: injects each bug in `wal::plant` and requires a WAL test to fail.
 //!
-//! `cargo test -p raft-store --lib wal::tests::plants` runs them all. A mistake that nothing notices fails here: then either
-//! the tests have a hole, or the step isn't needed.
+//! Run them with `cargo test -p raft-store --lib wal::tests::plants`. If a bug goes undetected, either the tests have a
+//! gap or the step that it breaks is unnecessary.
 //!
-//! Deliberately absent: mistakes of the threads around the writer: plants are a thread's own.
+//! Injected bugs are thread-local, so the WAL's background threads are not covered.
 
 use super::{a_record_is_one_only_in_its_place, crash, losses};
 use crate::wal::plant::{Plant, plant};
@@ -12,7 +12,7 @@ use std::{
     panic::{UnwindSafe, catch_unwind},
 };
 
-/// Random lives, until one ends badly.
+/// Runs the randomized crash test over many seeds.
 fn crashes() {
     (0..400).for_each(crash::run);
 }
@@ -33,7 +33,7 @@ macro_rules! plants {
 
         const PLANTED: &[Plant] = &[$(Plant::$plant),*];
 
-        /// A plant without a row here doesn't compile.
+        /// The exhaustive match fails to compile if a `Plant` has no row.
         #[test]
         fn each_mistake_has_one_row() {
             let row = |plant| match plant { $(Plant::$plant => stringify!($name),)* };

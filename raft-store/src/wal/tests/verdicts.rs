@@ -1,7 +1,7 @@
-//! What the inspector says of a shard is held against what the shard really has: 'sound' is a proof, or a lie.
+//! Checks the verdicts of `wal::inspect` against what recovery actually returns for each shard.
 //!
-//! It looks at real files, so each spoilt log is put into a folder. A flip may leave every shard sound (it hit a seal, or
-//! a copy); it must never leave one sound that lost something.
+//! The inspector reads real files, so each corrupted WAL is copied to a directory. A bit flip in a footer or a
+//! checkpoint copy may leave every shard sound, but a shard that lost data must never be reported as sound.
 
 use super::{
     crash::open,
@@ -26,7 +26,7 @@ fn put(dir: &Path, files: &[(PathBuf, Vec<u8>)]) {
     }
 }
 
-/// Every shard's verdict, counted; none may be better than what recovery finds.
+/// Counts each shard's verdict in `seen`, and asserts that none is better than the result of recovery.
 fn check(dir: &Path, disk: &SimDisk, state: &super::model::State, seen: &mut BTreeMap<Verdict, usize>, what: &str) {
     let report = inspect::read(dir).unwrap_or_else(|error| panic!("{what}: {error}"));
     let found = open(&disk.kill()).map(|(_, found)| found);
