@@ -1,10 +1,9 @@
-//! Rushroom's words on the wire and on disk.
+//! Protobuf messages and gRPC services, generated from `rushroom/<area>/v1/*.proto` (one package per directory).
 //!
-//! Generated from `rushroom/<area>/v1/*.proto`; package = folder. Nothing here has behaviour: conversions to domain
-//! types live beside the domain's users (`codec`, `grpc`), so that a core never learns of an encoding. What lies
-//! under `log/v1` is written to disks: never renumber, never reuse a number.
+//! Conversions to domain types live in the `codec` and `grpc` modules of the crates that use them, so the pure cores do
+//! not depend on an encoding. Messages under `log/v1` are stored on disk: never change or reuse a field number.
 
-/// What lies in logs and snapshots.
+/// Stored formats: Raft log entries, snapshots and the cluster map.
 #[allow(missing_docs, unreachable_pub, clippy::all)]
 pub mod log {
     /// Version 1.
@@ -13,7 +12,7 @@ pub mod log {
     }
 }
 
-/// Replica to replica.
+/// Raft transport between replicas.
 #[allow(missing_docs, unreachable_pub, clippy::all)]
 pub mod raft {
     /// Version 1.
@@ -22,7 +21,7 @@ pub mod raft {
     }
 }
 
-/// SFU to SFU.
+/// Control plane of the stream relay between SFUs.
 #[allow(missing_docs, unreachable_pub, clippy::all)]
 pub mod relay {
     /// Version 1.
@@ -31,7 +30,7 @@ pub mod relay {
     }
 }
 
-/// Node to node: commands, reads, feeds, clocks, chat.
+/// Internal shard API: commands, reads, feeds, clock readings and chat.
 #[allow(missing_docs, unreachable_pub, clippy::all)]
 pub mod shard {
     /// Version 1.
@@ -40,7 +39,7 @@ pub mod shard {
     }
 }
 
-/// Operator to node.
+/// Cluster administration, node status and replica moves.
 #[allow(missing_docs, unreachable_pub, clippy::all)]
 pub mod cluster {
     /// Version 1.
