@@ -1,4 +1,4 @@
-//! The command line: what can be asked of the binary, and the few lines that it prints itself.
+//! The `rushroom` command line: argument parsing, subcommand dispatch and terminal output.
 
 use crate::admin::{self, AdminArgs};
 use crate::config::{self, Environment, Flags, Source, TomlFile};
@@ -11,7 +11,7 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Benches refuse a binary that says so of itself.
+/// Debug builds are marked, so that benchmarks can refuse them.
 const VERSION: &str = if cfg!(debug_assertions) {
     concat!(env!("CARGO_PKG_VERSION"), " with assertions")
 } else {
@@ -91,7 +91,7 @@ struct Settings {
     sets: Vec<String>,
 }
 
-/// Does what the command line says.
+/// Parses the command line and runs the subcommand.
 pub(crate) fn run() -> Result<ExitCode> {
     client::tls::ready();
     match Cli::parse().command {
@@ -173,11 +173,11 @@ fn run_node(settings: Settings, die_with: Option<u32>) -> Result<ExitCode> {
     })
 }
 
-/// Asks the kernel to kill this process when its parent ends.
+/// Has the kernel kill this process when its parent exits (`PR_SET_PDEATHSIG`).
 fn follow_to_the_end(parent: u32) -> Result<()> {
     use rustix::process::{Signal, getppid, set_parent_process_death_signal};
     set_parent_process_death_signal(Some(Signal::KILL)).context("following the parent's end")?;
-    // It may have ended before we asked.
+    // The parent may have exited before the signal was set.
     let now = getppid().map(|pid| pid.as_raw_nonzero().get().cast_unsigned());
     anyhow::ensure!(now == Some(parent), "the parent has ended already");
     Ok(())
@@ -185,16 +185,16 @@ fn follow_to_the_end(parent: u32) -> Result<()> {
 
 fn runtime() -> Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_multi_thread()
-        // Else a task in the threads' common queue waits while tasks of their own wake each other: with a thousand busy
-        // sockets that was the slowest hundredth of all bids (docs/architecture.md). By turns: with 1 the threads' own
-        // tasks wait for as long as the common queue has any, which under a crowd was ten seconds.
+        // Alternate between Tokio's global and local queues. With the default interval, global tasks starve while local
+        // tasks wake each other, which dominated p99 bid latency with 1,000 busy sockets (docs/architecture.md). With
+        // 1, local tasks starve until the global queue is empty, which took ten seconds under load.
         .global_queue_interval(2)
         .enable_all()
         .build()
         .context("starting the runtime")
 }
 
-/// The settings, or `None` once all their faults are told.
+/// Loads the configuration. If it is invalid, prints all errors and returns `None`.
 fn read(settings: &Settings) -> Result<Option<config::Config>> {
     match look(settings)? {
         Ok(config) => Ok(Some(config)),
@@ -207,7 +207,7 @@ fn read(settings: &Settings) -> Result<Option<config::Config>> {
     }
 }
 
-/// The settings as they are now, or all their faults.
+/// Reads the configuration from the file, environment and flags. The inner error lists all validation errors.
 fn look(settings: &Settings) -> Result<Result<config::Config, Vec<config::Fault>>> {
     let file = match &settings.config {
         Some(path) => {
@@ -224,7 +224,7 @@ fn look(settings: &Settings) -> Result<Result<config::Config, Vec<config::Fault>
     Ok(config::read(&sources))
 }
 
-/// Prints to stdout. A closed pipe is the reader's choice, not our failure.
+/// Prints to stdout. A broken pipe is not an error.
 pub(crate) fn say(text: &str) -> Result<ExitCode> {
     match std::io::stdout().write_all(text.as_bytes()) {
         Err(e) if e.kind() != std::io::ErrorKind::BrokenPipe => Err(e).context("writing to stdout"),
@@ -232,7 +232,7 @@ pub(crate) fn say(text: &str) -> Result<ExitCode> {
     }
 }
 
-/// Prints a line to stderr; when even that fails nobody is left to tell.
+/// Prints a line to stderr. A write error is ignored, because there is nowhere to report it.
 pub(crate) fn complain(line: &str) {
     let _ = writeln!(std::io::stderr(), "rushroom: {line}");
 }
@@ -247,11 +247,11 @@ mod tests {
     };
 
     thread_local! {
-        /// How many of the crowd this thread has served.
+        /// How many tasks from the global queue this thread has run.
         static SERVED: Cell<usize> = const { Cell::new(0) };
     }
 
-    /// What a thread has of its own goes on while the common queue is full.
+    /// Tasks in a worker's local queue must make progress while the global queue is full.
     #[test]
     fn a_crowd_in_the_common_queue_holds_up_nobody() {
         const CROWD: usize = 10_000;
@@ -264,7 +264,7 @@ mod tests {
             runtime.spawn(async move {
                 let own = thread::current().id();
                 tokio::spawn(async move { told.send((thread::current().id() == own).then(|| SERVED.get())) });
-                // The newest of a thread's own is run at once: the one before it has to wait for its turn.
+                // Take the LIFO slot, so that the previous task has to wait in the local queue.
                 tokio::spawn(async {});
                 held.wait();
                 freed.wait();
@@ -275,7 +275,7 @@ mod tests {
             runtime.spawn(async { SERVED.set(SERVED.get() + 1) });
         }
         freed.wait();
-        // Of a thread that the machine let wait, others take what is its own: that says nothing.
+        // Skip tasks that another worker stole, which happens when the OS deschedules a thread.
         let before: Vec<usize> = (0..threads).filter_map(|_| seen.recv().unwrap()).collect();
         assert!(!before.is_empty(), "nobody served their own");
         assert!(

@@ -1,8 +1,8 @@
-//! `/healthz`, `/readyz`, `/metrics`.
+//! The liveness, readiness and metrics endpoints: `/healthz`, `/readyz` and `/metrics`.
 //!
-//! Liveness asks only whether this process answers: an orchestrator that restarts a node because something *beside* it
-//! is down makes an outage out of a hiccup. Readiness says whether to send users here, and if not, why; what needs an
-//! operator but no other node is a warning beside it.
+//! Liveness checks only that the process responds, because restarting a node for a failed dependency would turn a brief
+//! fault into an outage. Readiness reports whether the node should get traffic, and if not, why. Problems that need an
+//! operator but do not stop the node from serving are listed as warnings.
 
 use axum::extract;
 use axum::http::{StatusCode, header};
@@ -14,18 +14,18 @@ use serde_json::json;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// A node's state, each point a line for an operator.
+/// A node's readiness, as messages for an operator.
 pub(crate) struct State {
-    /// Why it isn't ready; empty: it is.
+    /// Why the node is not ready. Empty if it is ready.
     pub(crate) reasons: Vec<String>,
-    /// What should be looked at all the same.
+    /// Problems that do not affect readiness.
     pub(crate) warnings: Vec<String>,
 }
 
-/// Asks for it.
+/// Returns the current readiness.
 pub(crate) type Look = Arc<dyn Fn() -> State + Send + Sync>;
 
-/// Brings gauges up to date just before they are shown.
+/// Refreshes gauges just before a scrape.
 pub(crate) type Measure = Arc<dyn Fn() + Send + Sync>;
 
 #[derive(Clone)]
@@ -36,7 +36,7 @@ struct Health {
     metrics: PrometheusHandle,
 }
 
-/// The three routes.
+/// Builds the router for the three endpoints.
 pub(crate) fn routes(look: Look, measure: Measure, metrics: PrometheusHandle) -> Router {
     Router::new()
         .route("/healthz", get(|| async { Json(json!({"ok": true})) }))

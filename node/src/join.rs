@@ -1,14 +1,14 @@
-//! Coming into a cluster that lives, and being found there.
+//! Joins an existing cluster, and keeps this node's addresses in the cluster map up to date.
 //!
 //! ```text
-//!   cluster.join --Change{join}--> any node --> shard 0: this node is in the map, and follows it as replica R
-//!   DIR/raft/joined: R     written before the log knows R, so that a crash between the two doesn't ask twice
+//!   cluster.join --Change{join}--> any node --> meta shard: adds this node, which follows the map as replica R
+//!   DIR/raft/joined: R     written before the log records R, so that a crash in between does not join twice
 //! ```
 //!
-//! Any node, a founder too, looks at each start whether the map still says where it is. If not, it tells another node: it can reach them,
-//! though they can't reach it yet.
+//! At startup every node, including an initial member, compares its addresses with the map. If they differ, it reports
+//! them to a peer, which it can reach even though the peer cannot reach it yet.
 //!
-//! Deliberately absent: what the node is given to hold. The mover sees to that once the node answers.
+//! Joining assigns no shards. The mover does that once the node responds.
 
 use crate::config::Config;
 use crate::tls::{self, Tls};
@@ -19,12 +19,12 @@ use raft_store::codec::Wire as _;
 use std::{io::Write as _, path::Path, sync::Arc, time::Duration};
 use tokio::sync::watch;
 
-/// Longest wait for the answer; a change may take 10 s to be stored.
+/// Connect and request timeout. Committing a change may take 10 s.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// Before a node that nobody could take the new addresses of tries again.
+/// Retry delay after no node accepted the address change.
 const AGAIN: Duration = Duration::from_secs(5);
 
-/// The replica of shard 0 by which this node joined; none if it is a founder.
+/// Joins the cluster if necessary. Returns this node's meta shard replica id, or `None` for an initial member.
 pub(crate) async fn joined(config: &Config, tls: Option<&Tls>) -> Result<Option<ReplicaId>> {
     if config.cluster_join.is_empty() {
         return Ok(None);
@@ -83,7 +83,7 @@ async fn connect(address: &str, tls: Option<&Tls>) -> Result<tonic::transport::C
     Ok(tls::connect(tls, &endpoint).await?)
 }
 
-/// Has the node at `address` make a change that node `me` may ask for, and gives the map that came of it.
+/// Sends a change about node `me` to the node at `address`, and returns the resulting cluster map.
 async fn change(address: &str, tls: Option<&Tls>, change: Change, me: NodeId) -> Result<ClusterMap> {
     let channel = connect(address, tls).await?;
     let request = pb::ChangeRequest {
@@ -102,7 +102,7 @@ async fn change(address: &str, tls: Option<&Tls>, change: Change, me: NodeId) ->
     Ok(ClusterMap::from_proto(reply.map.context("an answer without a map")?)?)
 }
 
-/// Sees to it that the map says where this node is: until it does, others look for it where it was.
+/// Updates this node's addresses in the cluster map if they have changed. Retries until it succeeds.
 pub(crate) async fn tell_address(me: Node, tls: Option<Tls>, mut maps: watch::Receiver<Arc<ClusterMap>>) {
     let place = |node: &Node| [node.grpc.clone(), node.http.clone(), node.trunk.clone()];
     while maps.wait_for(|map| map.nodes.contains_key(&me.id)).await.is_ok() {
@@ -110,7 +110,7 @@ pub(crate) async fn tell_address(me: Node, tls: Option<Tls>, mut maps: watch::Re
         if map.nodes.get(&me.id).is_some_and(|known| place(known) == place(&me)) {
             return;
         }
-        // The others first: while nobody finds this node, it knows neither the newest map nor who leads.
+        // Try peers first: while they cannot reach this node, it knows neither the latest map nor the leader.
         let others = map.nodes.values().filter(|node| node.id != me.id);
         for address in others.chain([&me]).map(|node| &node.grpc) {
             match change(address, tls.as_ref(), Change::Address(me.to_proto()), me.id).await {

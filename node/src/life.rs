@@ -1,25 +1,23 @@
-//! How a process's life ended, told by the next one: a crash leaves no last words, and what ended in order may have ended badly.
+//! Records how the process exited in a marker file, so that the next run can report crashes and failures.
 //!
 //! ```text
-//!   start: DIR/life says…  nothing -> first    "running" -> crashed    else what it says
-//!          then "running"
-//!   end:   "clean", or "failed" (the disk, a replica), or "diverged" (this node's state was not the others')
+//!   start: read DIR/life:  missing -> first    "running" -> crashed    otherwise its content
+//!          then write "running"
+//!   exit:  write "clean", "failed" (the disk or a replica), or "diverged" (state differs from other replicas)
 //! ```
 //!
-//! Why a file: the metrics of a node that stops are gone before anybody scrapes them. The word is for alerts and people;
-//! nothing is decided by it, so a disk that refuses it stops nobody.
-//!
-//! Deliberately absent: the reason in full. That is in the log.
+//! A file is needed because a stopping node's metrics are gone before the next scrape. The status is only for alerts
+//! and operators, so a failed write is not fatal. The full reason is in the log.
 
 use std::path::{Path, PathBuf};
 
 const RUNNING: &str = "running";
 
-/// This process's line in the folder.
+/// The last-exit marker file in the data directory.
 pub(crate) struct Life(PathBuf);
 
 impl Life {
-    /// Begins a life: gives how the last one in this folder ended.
+    /// Marks this process as running, and returns how the previous one exited.
     pub(crate) fn begin(dir: &Path) -> (Life, &'static str) {
         let path = dir.join("life");
         let before = match std::fs::read_to_string(&path).as_deref().map(str::trim) {
@@ -34,7 +32,7 @@ impl Life {
         (life, before)
     }
 
-    /// Ends it: by whom or what stopped the node.
+    /// Records the exit status. `failed` is the failure that stopped the node, if any.
     pub(crate) fn end(&self, failed: Option<&str>) {
         self.say(match failed {
             None => "clean",

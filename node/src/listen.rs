@@ -1,18 +1,17 @@
-//! The doors of this node: where others' connections wait until they are taken in.
+//! TCP listeners with a large accept backlog, and the limit on open files.
 //!
-//! When a node dies, all who were connected to it come to the others at once: tens of thousands of sockets within a few
-//! ms. What finds no place in the kernel's queue of a listener is dropped without a word, and comes again after a second at
-//! the earliest. The standard library's listeners have room for 128; that alone made bidders wait for a second after a
-//! failover. So the queue is as long as the kernel allows (`net.core.somaxconn`), unless it is told to be shorter.
+//! When a node dies, tens of thousands of its clients reconnect to the others within milliseconds. The kernel silently
+//! drops connections that overflow the backlog, and they retry after a second at the earliest. The standard library's
+//! backlog of 128 would add that second to a failover, so the default is the kernel's maximum (`net.core.somaxconn`).
 //!
-//! Deliberately absent: how many are let in (`limits.*`), and TLS.
+//! Connection limits (`limits.*`) and TLS are handled elsewhere.
 
 use anyhow::{Context as _, Result};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::net::SocketAddr;
 use tokio::net::{TcpListener, TcpSocket};
 
-/// Listens at an address that the key `key` names, with room for `backlog` connections that nobody has taken in yet.
+/// Binds a listener with the given accept backlog. `key` names the setting in error messages.
 pub(crate) fn listen(key: &str, address: SocketAddr, backlog: u32) -> Result<TcpListener> {
     let open = || {
         let socket = if address.is_ipv4() {
@@ -20,7 +19,7 @@ pub(crate) fn listen(key: &str, address: SocketAddr, backlog: u32) -> Result<Tcp
         } else {
             TcpSocket::new_v6()?
         };
-        // A node that starts again finds its port free although old connections still linger.
+        // Let a restarted node bind while old connections are in TIME_WAIT.
         socket.set_reuseaddr(true)?;
         socket.bind(address)?;
         socket.listen(backlog)
@@ -28,7 +27,7 @@ pub(crate) fn listen(key: &str, address: SocketAddr, backlog: u32) -> Result<Tcp
     open().with_context(|| format!("{key} {address}"))
 }
 
-/// As many open files as the system lets this process have, in place of the few that shells give: each socket is one.
+/// Raises the soft `RLIMIT_NOFILE` to the hard limit, because each socket needs a file descriptor.
 pub(crate) fn allow_files() {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     if current == maximum {
@@ -51,7 +50,7 @@ mod tests {
     use std::time::Duration;
     use tokio::{net::TcpStream, time::timeout};
 
-    /// Nobody takes anyone in: who finds no room never gets a connection.
+    /// The test never accepts, so a connection that overflows the backlog times out.
     #[tokio::test]
     async fn a_crowd_that_comes_at_once_finds_room() {
         let listener = listen("test", "127.0.0.1:0".parse().unwrap(), 1_024).unwrap();

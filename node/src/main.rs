@@ -1,8 +1,8 @@
-//! `rushroom`: one binary, every role.
+//! The `rushroom` binary, which runs every role and is the composition root of the workspace.
 //!
-//! The only place where the parts meet. `process` builds a node out of them: shards (raft-store), edge (router) and
-//! media (sfu) know nothing of each other; `wiring` implements the ports that the edge owns, `grpc` carries them to
-//! other nodes. `demo` starts three such processes and a show on top.
+//! Shards (`raft-store`), the edge (`router`) and media (`sfu`) do not depend on each other. `process` assembles them
+//! into a node, `wiring` implements the edge's ports, and `grpc` extends those ports to other nodes. `demo` starts
+//! three nodes with a simulated workload.
 //!
 //! ```text
 //!   main -> config -> process -> { telemetry, health, raft-store, sfu, wiring -> router, grpc }
@@ -10,7 +10,7 @@
 //!        -> demo    -> three `rushroom node` children, bots and a seller over the public protocol
 //! ```
 //!
-//! Deliberately absent here: rules, protocols, retries. Whoever looks for behaviour goes one crate further.
+//! Business rules and client protocols belong in those crates, not here.
 
 mod admin;
 mod backup;
@@ -40,7 +40,7 @@ mod wiring;
 
 use std::process::ExitCode;
 
-/// A bid makes some dozens of small allocations, freed on other threads than they were made on (docs/architecture.md).
+/// Chosen because a bid makes dozens of small allocations that other threads free (docs/architecture.md).
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,4 +1,4 @@
-//! The node's own metrics, and the recorder behind `/metrics`: declared here once, each crate's with it.
+//! The node's own metrics, and the Prometheus recorder behind `/metrics`. Each other crate declares its own metrics.
 
 use anyhow::{Context as _, Result};
 use metrics::Unit;
@@ -16,7 +16,7 @@ const TLS_FAILED: &str = "rushroom_node_tls_failed_total";
 const TLS_ROTATED: &str = "rushroom_node_tls_rotated_total";
 const NOT_ALLOWED: &str = "rushroom_node_not_allowed_total";
 
-/// Seconds.
+/// Seconds per day.
 const DAY: f64 = 86_400.0;
 
 const UPTIME: &str = "rushroom_node_uptime_seconds";
@@ -24,20 +24,20 @@ const READY: &str = "rushroom_node_ready";
 const LAST_END: &str = "rushroom_node_last_end";
 const CHANGES: &str = "rushroom_node_admin_changes_total";
 
-/// The same in milliseconds, for what is counted on a shard's clock.
+/// Histogram buckets for `_ms` metrics, which are measured on a shard's clock.
 const BUCKETS_MS: &[f64] = &[
     1.0, 2.5, 5.0, 10.0, 25.0, 50.0, 100.0, 250.0, 500.0, 1000.0, 2500.0, 10_000.0,
 ];
-/// And for what is counted by pieces.
+/// Histogram buckets for counts of commands or records.
 const BUCKETS_PIECES: &[f64] = &[
     1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1024.0, 4096.0,
 ];
-/// Times are kept in these buckets, seconds.
+/// Histogram buckets for `_seconds` metrics.
 const BUCKETS: &[f64] = &[
     0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0,
 ];
 
-/// A packet's stay in the media plane is counted in fractions of these.
+/// A packet's residence time in the media plane, which needs finer buckets.
 const RESIDENCE: &str = "rushroom_media_residence_seconds";
 const BUCKETS_RESIDENCE: &[f64] = &[
     0.00005, 0.0001, 0.00015, 0.0002, 0.0003, 0.0005, 0.00075, 0.001, 0.0015, 0.002, 0.003, 0.005, 0.0075, 0.01, 0.015,
@@ -97,45 +97,45 @@ pub(crate) fn install(node: u64) -> Result<PrometheusHandle> {
     describe_tls();
     raft_store::metrics::describe();
     router::metrics::describe();
-    // An alert on a counter's rise must see it before it rises.
+    // Export the series at zero, so that an alert can detect its first increase.
     admin_change_counter("done".into(), true).increment(0);
-    // sfu describes its own when its media plane starts.
+    // The `sfu` crate describes its metrics when the media plane starts.
     metrics::gauge!(INFO, "version" => raft_store::versions::BUILD, "node" => node.to_string()).set(1.0);
     Ok(handle)
 }
 
-/// Commands went out to another node.
+/// Counts commands forwarded to a peer.
 pub(crate) fn remote_commands(n: usize) {
     metrics::counter!(COMMANDS).increment(n as u64);
 }
 
-/// A command could not go out.
+/// Counts a command that was shed instead of forwarded.
 pub(crate) fn remote_refused() {
     metrics::counter!(REFUSED).increment(1);
 }
 
-/// A clock reading took this long, there and back.
+/// Records the RTT of a clock ping.
 pub(crate) fn round_trip(micros: u64) {
     metrics::histogram!(ROUND_TRIP).record(micros as f64 / 1e6);
 }
 
-/// An auction was told of its stream, or would not hear it.
+/// Counts a stream up or down command, by result.
 pub(crate) fn stream_command(result: &'static str) {
     metrics::counter!(STREAMS, "result" => result).increment(1);
 }
 
-/// How this process is, now.
+/// Sets the uptime and readiness gauges.
 pub(crate) fn alive(uptime: std::time::Duration, ready: bool) {
     metrics::gauge!(UPTIME).set(uptime.as_secs_f64());
     metrics::gauge!(READY).set(f64::from(u8::from(ready)));
 }
 
-/// How the process before this one ended.
+/// Reports how the previous process exited.
 pub(crate) fn last_end(how: &'static str) {
     metrics::gauge!(LAST_END, "how" => how).set(1.0);
 }
 
-/// An operator asked for a change.
+/// Counts an admin change request, by outcome.
 pub(crate) fn admin_change(outcome: String, forced: bool) {
     admin_change_counter(outcome, forced).increment(1);
 }
@@ -144,18 +144,17 @@ fn admin_change_counter(outcome: String, forced: bool) -> metrics::Counter {
     metrics::counter!(CHANGES, "outcome" => outcome, "forced" => if forced { "yes" } else { "no" })
 }
 
-/// So many seconds until a certificate is over.
+/// Sets the time until a certificate expires.
 pub(crate) fn tls_left(what: &'static str, seconds: i64) {
     metrics::gauge!(TLS_LEFT, "what" => what).set(seconds as f64 / DAY);
 }
 
-/// A handshake failed, or new files weren't taken.
+/// Counts a failed handshake or certificate reload.
 pub(crate) fn tls_failed(at: &'static str, code: &'static str) {
     metrics::counter!(TLS_FAILED, "at" => at, "code" => code).increment(1);
 }
 
-/// A node that speaks TLS can fail in these ways, and hasn't yet: a counter that is born with its first failure has no
-/// increase that an alert could see.
+/// Exports all TLS failure counters at zero. An alert sees no increase in a series that starts with its first failure.
 pub(crate) fn tls_begins() {
     for at in ["dial", "accept", "rotate"] {
         for code in crate::tls::CODES {
@@ -164,12 +163,12 @@ pub(crate) fn tls_begins() {
     }
 }
 
-/// New certificates came into use.
+/// Counts a certificate rotation.
 pub(crate) fn tls_rotated() {
     metrics::counter!(TLS_ROTATED).increment(1);
 }
 
-/// A call was refused because of who called.
+/// Counts a call that failed authorization.
 pub(crate) fn not_allowed() {
     metrics::counter!(NOT_ALLOWED).increment(1);
 }

@@ -1,4 +1,4 @@
-//! Where files lie that are put whole and read later, backups and recordings: a bucket or a folder, named by a URL.
+//! Opens object stores for backups, recordings and item media from a URL: an S3 bucket or a local directory.
 
 use object_store::aws::AmazonS3Builder;
 use object_store::local::LocalFileSystem;
@@ -7,21 +7,21 @@ use object_store::{ObjectStore, RetryConfig};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Why a URL names no place.
+/// A failure to open an object store.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OpenError {
-    /// It can't be used.
+    /// The URL is invalid, or its directory cannot be created.
     #[error("{0}")]
     Url(String),
-    /// The store said no.
+    /// The object store could not be initialized.
     #[error(transparent)]
     Store(#[from] object_store::Error),
 }
 
-/// What a URL names.
+/// A parsed storage location.
 enum Place {
     Folder(LocalFileSystem),
-    /// And the path in it.
+    /// An S3 bucket and the key prefix in it.
     Bucket(Box<AmazonS3Builder>, Path),
 }
 
@@ -32,7 +32,7 @@ fn place(url: &str) -> Result<Place, OpenError> {
             return Err(bad("a folder is named from the root: file:///…".into()));
         }
         std::fs::create_dir_all(folder).map_err(|error| bad(error.to_string()))?;
-        // A folder goes with the last file that is deleted in it.
+        // Remove a directory when its last file is deleted.
         let local = LocalFileSystem::new_with_prefix(folder)?.with_automatic_cleanup(true);
         return Ok(Place::Folder(local));
     }
@@ -45,8 +45,8 @@ fn place(url: &str) -> Result<Place, OpenError> {
     Ok(Place::Bucket(Box::new(s3), prefix))
 }
 
-/// By URL: `s3://BUCKET/PREFIX`, with keys, region and endpoint from `AWS_*` variables; or `file:///FOLDER`, which is made.
-/// The store, and the path in it under which all lies.
+/// Opens `s3://BUCKET/PREFIX` or `file:///FOLDER`, and returns the store and its path prefix. S3 credentials, region
+/// and endpoint come from `AWS_*` variables. A missing directory is created.
 pub(crate) fn open(url: &str) -> Result<(Arc<dyn ObjectStore>, Path), OpenError> {
     Ok(match place(url)? {
         Place::Folder(folder) => (Arc::new(folder), Path::default()),
@@ -54,17 +54,17 @@ pub(crate) fn open(url: &str) -> Result<(Arc<dyn ObjectStore>, Path), OpenError>
     })
 }
 
-/// Whether a folder's disk keeps `free` bytes when it takes `more`.
+/// Whether the file system of `folder` still has `free` bytes of free space after writing `more` bytes.
 pub(crate) fn has_room(folder: &std::path::Path, free: u64, more: u64) -> std::io::Result<bool> {
     let space = rustix::fs::statvfs(folder)?;
     Ok(space.f_bavail.saturating_mul(space.f_frsize) >= free.saturating_add(more))
 }
 
-/// The same for items' pictures and films: browsers may put pieces into a bucket themselves. `shared`: all nodes have this place.
-/// `free`: room that they leave on a folder's disk.
+/// Opens the store for item media. With S3, browsers can upload chunks directly to the bucket. `shared` means that all
+/// nodes use this location, and `free` is the free space that uploads must leave on a local disk.
 pub(crate) fn goods(url: &str, shared: bool, free: u64) -> Result<goods::Store, OpenError> {
     let (s3, prefix) = match place(url)? {
-        // What a seller was told is here outlives a crash.
+        // Use fsync, so that an acknowledged upload survives a crash.
         Place::Folder(folder) => {
             let at = std::path::PathBuf::from(url.trim_start_matches("file://"));
             let store = goods::Store::new(Arc::new(folder.with_fsync(true)), Path::default(), None, shared);
@@ -72,7 +72,7 @@ pub(crate) fn goods(url: &str, shared: bool, free: u64) -> Result<goods::Store, 
         }
         Place::Bucket(s3, prefix) => (s3, prefix),
     };
-    // People wait for it.
+    // Keep retries short, because users are waiting.
     let retry = RetryConfig {
         max_retries: 3,
         retry_timeout: Duration::from_secs(15),
@@ -82,7 +82,7 @@ pub(crate) fn goods(url: &str, shared: bool, free: u64) -> Result<goods::Store, 
     Ok(goods::Store::new(s3.clone(), prefix, Some(s3), shared))
 }
 
-/// Whether a URL names a place, as far as that can be known without making one.
+/// Validates `url` without creating anything.
 pub(crate) fn could_open(url: &str) -> Result<(), OpenError> {
     if url.starts_with("file:///") {
         return Ok(());

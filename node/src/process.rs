@@ -1,12 +1,12 @@
-//! One running node: built from its settings, served until told to stop, drained.
+//! The lifecycle of a node: builds its components from the configuration, serves, and shuts down gracefully.
 //!
 //! ```text
-//!   bind ports -> Host (disk, shards) -> Media -> gRPC (raft, shards, chat, relay, cluster) -> Edge (HTTP)
-//!   stop: Edge says 4503 -> Host hands leaderships over -> media clients move -> Media ends -> gRPC ends      within node.drain_ms
+//!   start: bind ports -> Host (disk, shards) -> Media -> gRPC (raft, shards, chat, relay, cluster) -> Edge (HTTP)
+//!   stop:  Edge closes WebSockets (4503) -> Host transfers leaderships -> media clients move -> Media -> gRPC
 //! ```
 //!
-//! Ports are bound before anything is started, so that a port in use costs an error message and nothing else. The
-//! edge is served last and stopped first: whoever can reach it finds the rest working.
+//! Ports are bound first, so that a port conflict fails before anything has started. The edge starts last and stops
+//! first, so that clients only reach a fully working node. Shutdown takes at most `node.drain_ms`.
 
 use crate::admin::AdminService;
 use crate::config::{Config, PaymentsProvider, listed, operators};
@@ -42,7 +42,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tower::layer::util::{Identity as NoLayer, Stack};
 
-/// Stream events that wait to be told; the media plane waits beyond it.
+/// Capacity of the stream event channel. When it is full, the media plane waits.
 const STREAM_EVENTS_MAX: usize = 256;
 /// How long a draining node keeps serving viewers, so that they can connect to another node first.
 const VIEWER_GRACE: Duration = Duration::from_secs(1);
@@ -51,24 +51,24 @@ const VIEWER_GRACE: Duration = Duration::from_secs(1);
 const PUBLISHER_GRACE: Duration = Duration::from_secs(3);
 /// The part of `node.drain_ms` that waiting for publishers leaves for the media shutdown, which finishes the recordings.
 const MEDIA_SHUTDOWN_RESERVE: Duration = Duration::from_secs(1);
-/// HTTP/2 windows of the gRPC server.
+/// HTTP/2 stream window of the gRPC server.
 const WINDOW: u32 = 1 << 20;
 
-/// The gRPC server with the table of who may call what before it.
+/// The gRPC server behind its authorization layer.
 type Gated = tonic::transport::server::Router<Stack<GateLayer, NoLayer>>;
 
-/// The parts of a running node that outlive its building.
+/// The components of a running node.
 struct Node {
     host: Host,
     media: Media,
     edge: Edge,
     settings: Arc<SettingsMonitor>,
     grpc_stop: oneshot::Sender<()>,
-    /// Loops that live as long as the node; aborted with it.
+    /// Background tasks, aborted when the node is dropped.
     loops: JoinSet<()>,
 }
 
-/// Runs a node until SIGTERM or SIGINT, or until its disk fails. Its secrets are followed in `file`; `read`: all settings as they are now.
+/// Runs a node until SIGTERM, SIGINT or a fatal error. Watches `file` for new secrets, and reloads them with `read`.
 pub(crate) async fn run(
     config: Config,
     file: Option<PathBuf>,
@@ -87,7 +87,7 @@ pub(crate) async fn run(
     tracing::info!(node = config.node_id, pid, http = %http.local_addr()?, grpc = %grpc.local_addr()?, "starting");
 
     let mut node = build(&config, grpc).await?;
-    // Not before the folder is known to be ours.
+    // Only now, because `build` has locked the data directory.
     let (life, before) = Life::begin(&config.node_dir);
     metrics::last_end(before);
     permissions::restrict_data_directory(&config);
@@ -102,7 +102,7 @@ pub(crate) async fn run(
         .spawn(secrets::follow(replace_secrets, config.clone(), file, read));
     let upkeep = recorder.clone();
     node.loops.spawn(async move {
-        // Histograms keep raw samples until someone renders them; this bounds them when nobody does.
+        // Histograms keep raw samples until they are rendered. Upkeep bounds their memory when nothing scrapes them.
         let mut every = tokio::time::interval(Duration::from_secs(5));
         loop {
             every.tick().await;
@@ -133,15 +133,15 @@ pub(crate) async fn run(
     failed.map_or(Ok(()), |why| Err(crate::life::exit_error(&why, host.disk_failed())))
 }
 
-/// What a node can do without.
+/// Optional services: the node keeps running auctions while they are unavailable.
 struct Beside {
-    /// What nodes tell each other in passing.
+    /// Ephemeral state that nodes share through Redis.
     commons: RedisState,
-    /// What is over.
+    /// The archive for search and history.
     archive: Archive,
-    /// The way of notes there.
+    /// The outbox for chat and audit records on their way to the archive.
     journal: Journal,
-    /// Items' pictures and films.
+    /// The store for item media.
     goods: goods::Store,
 }
 
@@ -196,7 +196,7 @@ async fn drain(node: Node, limit: Duration) {
     let _ = node.grpc_stop.send(());
 }
 
-/// Whom it concerns that a shard is led by someone else.
+/// The callback for a leader change: closes the chats that this node no longer leads, and notifies clock subscribers.
 fn another_leads(desks: ChatPort, clocks: Arc<Clocks>) -> impl Fn() + Send {
     move || {
         desks.retain();
@@ -204,7 +204,7 @@ fn another_leads(desks: ChatPort, clocks: Arc<Clocks>) -> impl Fn() + Send {
     }
 }
 
-/// Builds every part and wires them; starts all but the edge's listener.
+/// Builds and wires all components, and starts all of them except the edge's listener.
 async fn build(config: &Config, grpc: TcpListener) -> Result<Node> {
     let (me, limits) = (NodeId(config.node_id), limits(config));
     let tls = open_tls(config)?;
@@ -285,7 +285,7 @@ fn admin_port(config: &Config, host: &Host, media: &Media, shards: &ShardPort) -
     })
 }
 
-/// Words that no chat takes.
+/// The normalized words that are banned in all chats.
 fn banned(config: &Config) -> Arc<[String]> {
     config
         .chat_words
@@ -316,7 +316,7 @@ fn payments(config: &Config) -> Arc<dyn Payments> {
     }
 }
 
-/// What is looked after as long as the node runs.
+/// Spawns the maintenance tasks: address update, certificate reload and recording sweep.
 fn upkeep(
     config: &Config,
     tls: Option<Tls>,
@@ -381,7 +381,7 @@ fn grpc_server(
         .layer(GateLayer)
         .initial_connection_window_size(WINDOW * 4)
         .initial_stream_window_size(WINDOW)
-        // Only so that what a vanished caller held is freed: whoever waits for an answer tests the way itself.
+        // Only frees the resources of vanished clients. Clients detect a dead connection with their own keepalive.
         .http2_keepalive_interval(Some(Duration::from_secs(10)))
         .http2_keepalive_timeout(Some(Duration::from_secs(5)))
         .add_service(host.raft_service())
@@ -393,7 +393,7 @@ fn grpc_server(
         .add_service(media.relay_service())
 }
 
-/// The node's certificates, if it has any: they must be good before anything starts.
+/// Loads the node's certificates if TLS is configured. Invalid files abort startup.
 fn open_tls(config: &Config) -> Result<Option<Tls>> {
     if config.tls_cert.is_empty() {
         return Ok(None);
@@ -458,8 +458,8 @@ fn host_options(config: &Config, joined: Option<placement::ReplicaId>, dial: Dia
     options
 }
 
-/// Threads that send to viewers. Half the cores by default: the other half is for what feeds them (handshakes, the kernel's
-/// receiving side, the seller's connection, trunks), and for bids, whose clock must not wait for a picture.
+/// The number of SFU workers, which send to viewers. The default leaves half the cores for media ingest (handshakes,
+/// kernel receive, publishers, trunks) and for bids, whose clock must not wait behind video.
 fn media_lanes(wanted: u32, cores: usize) -> usize {
     match wanted {
         0 => (cores / 2).clamp(1, 64),
@@ -523,7 +523,7 @@ fn edge_options(config: &Config) -> Result<router::Options> {
     })
 }
 
-/// Who vouches for people: those whose client ids are there.
+/// The identity providers that have a client id configured.
 fn providers(config: &Config) -> Vec<ProviderOptions> {
     let asks = |issuer: &str, scope: &str| LoginProtocol::Oidc {
         issuer: issuer.into(),
@@ -570,7 +570,7 @@ fn providers(config: &Config) -> Vec<ProviderOptions> {
     offered.map(provider).collect()
 }
 
-/// SIGTERM or SIGINT, from before the first port is bound.
+/// Listens for SIGTERM and SIGINT. It is created before the first port is bound.
 struct Stop {
     term: Signal,
     int: Signal,

@@ -1,13 +1,13 @@
-//! What the cluster signs and seals with, replaced without a restart.
+//! Loads the cluster's secrets, which sign tokens and other values, and hot-reloads them for rotation.
 //!
 //! ```text
-//!   settings: cluster.secret, cluster.secrets_old --looked at every few seconds--> Edge: the first signs, all are believed
+//!   config file: cluster.secret, cluster.secrets_old --polled--> Edge: signs with the first, accepts all
 //! ```
 //!
-//! No valid token is refused while every node believes a secret before any signs with it, and the one before for as long as
-//! anything that it signed is good. Whoever changes the settings sees to that (docs/operations/security.md).
+//! A rotation rejects no valid token if all nodes accept the new secret before any signs with it, and accept the old
+//! one until everything signed with it has expired. The operator must keep that order (docs/operations/security.md).
 //!
-//! Deliberately absent: other settings. They hold from the next start on.
+//! Only the secrets are reloaded. Other settings take effect at the next start.
 
 use crate::config::{Config, listed};
 use anyhow::{Context as _, Result};
@@ -23,7 +23,7 @@ use tokio::{
     time::{MissedTickBehavior, interval},
 };
 
-/// The secrets that these settings name: the first signs, all are believed.
+/// The configured secrets. The first one signs, and all are accepted for verification.
 pub(crate) fn of(config: &Config) -> Result<Vec<Secret>> {
     let newest = match config.cluster_secret.as_str() {
         "" => Secret::of(&own(&config.node_dir)?),
@@ -33,14 +33,14 @@ pub(crate) fn of(config: &Config) -> Result<Vec<Secret>> {
     Ok(once(newest).chain(old).collect())
 }
 
-/// Follows them in the settings' file for as long as it is polled. `read`: all settings as they are now.
+/// Polls `file` and calls `replace` when the secrets change. `read` reloads the whole configuration.
 pub(crate) async fn follow(
     replace: impl Fn(&[Secret]),
     config: Config,
     file: Option<PathBuf>,
     read: impl Fn() -> Result<Config> + Send + Sync + 'static,
 ) {
-    // What a node made for itself stays.
+    // A generated secret is never reloaded.
     let Some(file) = file.filter(|_| !config.cluster_secret.is_empty()) else {
         return;
     };
@@ -51,7 +51,7 @@ pub(crate) async fn follow(
     loop {
         every.tick().await;
         let text = tokio::fs::read(&file).await.unwrap_or_default();
-        // It may be read while it is written: what counts was there twice.
+        // Require two identical reads in a row, because the file may be partially written.
         if text == seen && text != taken {
             taken.clone_from(&text);
             let read = read.clone();
@@ -72,13 +72,13 @@ pub(crate) async fn follow(
     }
 }
 
-/// Those of settings that name one: a running node makes none.
+/// The secrets of a reloaded configuration. It must set `cluster.secret`, because a running node never generates one.
 fn named(config: &Config) -> Result<Vec<Secret>> {
     anyhow::ensure!(!config.cluster_secret.is_empty(), "cluster.secret is gone");
     of(config)
 }
 
-/// A lone node's secret: made once, kept readable by its owner only.
+/// Loads or generates the secret of a single-node cluster, in a file that only its owner can read.
 fn own(dir: &Path) -> Result<Vec<u8>> {
     use std::io::Write as _;
     use std::os::unix::fs::OpenOptionsExt as _;

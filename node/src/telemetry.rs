@@ -1,8 +1,8 @@
-//! What the process says about itself: log lines, traces, metrics.
+//! Sets up logging and OpenTelemetry tracing.
 //!
-//! Log lines go to stderr. Traces go to OTLP when an endpoint is set, and only from our own crates: the exporter's HTTP/2
-//! client makes spans too, and exporting those would make more. Metrics are declared by each crate's `metrics.rs`
-//! and rendered at `/metrics` by whoever asks; nothing is pushed.
+//! Logs go to stderr. Traces are exported over OTLP if an endpoint is set, and only for our own crates: exporting the
+//! spans of the exporter's HTTP/2 client would create a feedback loop. Metrics are declared in each crate's
+//! `metrics.rs` and scraped from `/metrics`, never pushed.
 
 use crate::config::{Config, LogFormat};
 use anyhow::{Context as _, Result};
@@ -20,12 +20,12 @@ use tracing_subscriber::{Layer as _, Registry};
 /// The crates whose spans are traced.
 const OURS: &[&str] = &["rushroom", "raft_store", "router", "sfu", "client"];
 
-/// What must be stopped in order when the process ends.
+/// Owns the trace exporter, which must be flushed at exit.
 pub(crate) struct Telemetry {
     traces: Option<SdkTracerProvider>,
 }
 
-/// Starts log lines and traces. Once per process.
+/// Installs the global subscriber for logs and traces. Call it once per process.
 pub(crate) fn start(config: &Config) -> Result<Telemetry> {
     opentelemetry::global::set_text_map_propagator(TraceContextPropagator::new());
     let traces = if config.telemetry_otlp.is_empty() {
@@ -38,14 +38,14 @@ pub(crate) fn start(config: &Config) -> Result<Telemetry> {
     Ok(Telemetry { traces })
 }
 
-/// Log lines, and spans where somebody collects them.
+/// Builds a subscriber that writes logs, and exports spans if `traces` is given.
 fn subscriber(
     filter: &str,
     format: LogFormat,
     traces: Option<&SdkTracerProvider>,
 ) -> Result<Box<dyn Subscriber + Send + Sync>> {
     let filter = EnvFilter::try_new(filter).context("telemetry.log")?;
-    // Without the hint every `trace!` of every library is asked for at run time.
+    // Without the level hint, every `trace!` in every library would be checked at run time.
     let filter = filter.and(filter_fn(is_line).with_max_level_hint(LevelFilter::TRACE));
     let plain = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
     let lines = match format {
@@ -54,7 +54,7 @@ fn subscriber(
     };
     let lines = Registry::default().with(lines);
     let Some(provider) = traces else {
-        // Not `with(None)`: to the registry a layer that isn't there wants all that the others don't, and gets it built.
+        // Avoid `with(None)`: an absent layer enables everything that the other layers filter out.
         return Ok(Box::new(lines));
     };
     let ours = filter_fn(|meta| is_ours(meta.target())).with_max_level_hint(LevelFilter::INFO);
@@ -62,7 +62,7 @@ fn subscriber(
     Ok(Box::new(lines.with(spans.with_filter(ours.and(LevelFilter::INFO)))))
 }
 
-/// Log lines only, for commands that aren't a node.
+/// Installs logging without tracing, for commands other than `node`.
 pub(crate) fn lines(filter: &str) -> Result<()> {
     let filter = EnvFilter::try_new(filter).context("the log filter")?;
     let lines = tracing_subscriber::fmt::layer()
@@ -75,8 +75,8 @@ pub(crate) fn lines(filter: &str) -> Result<()> {
         .context("starting telemetry twice")
 }
 
-/// Spans are for traces. If lines wanted them too, each bid would build four that nobody reads, where no collector is set.
-/// Whoever looks for more in `debug` lines gets those spans with them.
+/// Hides spans at INFO and above from the log layer. Otherwise each bid would build four unused spans even without a
+/// collector. DEBUG and TRACE spans stay, as context for debug logs.
 fn is_line(meta: &Metadata<'_>) -> bool {
     !meta.is_span() || *meta.level() > Level::INFO
 }
@@ -108,7 +108,7 @@ fn provider(config: &Config) -> Result<SdkTracerProvider> {
 }
 
 impl Telemetry {
-    /// Sends what is left. A collector that is gone costs its timeout, not the exit code.
+    /// Flushes pending spans. An unreachable collector delays the exit by its timeout, but does not fail it.
     pub(crate) fn stop(self) {
         if let Some(Err(error)) = self.traces.map(|traces| traces.shutdown()) {
             tracing::warn!(%error, "the last traces were not sent");
@@ -121,7 +121,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Spans that nobody collects, and what libraries would say at `trace`, were a seventh of the processors' time.
+    /// Unused spans and the libraries' `trace` events must be disabled, or they cost about a seventh of the CPU time.
     #[test]
     fn without_a_collector_spans_cost_nothing_and_lines_go_on() {
         let lines = subscriber("info", LogFormat::Text, None).unwrap();

@@ -1,10 +1,10 @@
-//! `rushroom verify FILE`: an exported auction, recomputed with no trust in the server that exported it.
+//! `rushroom verify FILE`: recomputes an exported auction without trusting the server that exported it.
 //!
-//! The file is what `GET /api/v1/auctions/{id}/export` gives: a head, one event a line, perhaps a line about the replica
-//! at the end. Reading is in `read` (nothing passes that isn't understood whole), judging is `auction::verify`; here is
-//! what a person is told. A refusal begins with its code, as in `head.price: …`, `event.hash: …`, `file.field: …`.
+//! The file comes from `GET /api/v1/auctions/{id}/export`: a header, one event per line, and optionally a trailer about
+//! the replica. `read` parses it strictly, `auction::verify` checks it, and this module formats the result. An error
+//! starts with its code, such as `head.price`, `event.hash` or `file.unknown`.
 //!
-//! Also the demo's smoke script judges exports by it.
+//! The demo's smoke test uses the same verifier.
 
 mod read;
 #[cfg(test)]
@@ -14,28 +14,28 @@ pub(crate) use read::read;
 
 use auction::verify::{Broken, Head, Line, Reserved, Summary};
 
-/// An export, read.
+/// A parsed export.
 #[derive(Clone, Debug)]
 pub(crate) struct Export {
-    /// What the server says of the auction.
+    /// The header: the server's claims about the auction.
     pub(crate) head: Head,
-    /// Where the server says that the history was cut: the epoch that began, and the version that it went on from.
+    /// Where the server reports that a restore truncated the history: (new epoch, version that it continued from).
     pub(crate) cuts: Vec<(u64, u64)>,
-    /// Its events.
+    /// The auction's events.
     pub(crate) events: Vec<Line>,
 }
 
-/// Why an export is refused.
+/// A verification failure.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{code}: {what}")]
 pub(crate) struct Refused {
-    /// Where and which check, as in `event.hash`.
+    /// The part of the export and the failed check, such as `event.hash`.
     pub(crate) code: String,
-    /// For a person.
+    /// The human-readable message.
     pub(crate) what: String,
 }
 
-/// Recomputes it: chain, rules, outcome, and the head.
+/// Verifies the hash chain, the auction rules, the outcome and the header.
 pub(crate) fn verify(export: &Export) -> Result<Summary, Refused> {
     auction::verify::verify(&export.head, export.events.iter().cloned()).map_err(refused)
 }
@@ -53,7 +53,7 @@ fn refused(Broken { seq, code, what }: Broken) -> Refused {
     }
 }
 
-/// A summary as a few lines for a person; the last says what was checked, and what nobody can know from this file.
+/// Formats the result, including what the file cannot prove and, on the last line, what was checked.
 pub(crate) fn told(export: &Export, summary: &Summary) -> String {
     let outcome = match (summary.outcome.as_deref(), summary.winner.as_deref()) {
         (None, _) => "not over".to_string(),
@@ -74,7 +74,7 @@ pub(crate) fn told(export: &Export, summary: &Summary) -> String {
     )
 }
 
-/// What the file can't show, whoever looks at it.
+/// Lists what cannot be verified from the file.
 fn unknown(export: &Export, summary: &Summary) -> String {
     let mut all = ["bids that were refused or kept back", "who stands behind an id"]
         .map(str::to_owned)
@@ -85,7 +85,7 @@ fn unknown(export: &Export, summary: &Summary) -> String {
     if summary.reserve == Reserved::Sealed {
         all.insert(0, "the sealed reserve (and with it whether it is met)".into());
     }
-    // A server that restored a backup says so; one that keeps quiet about it can't be caught by this file alone.
+    // Truncations are self-reported. The file alone cannot expose a server that hides a restore.
     for (epoch, after) in &export.cuts {
         all.push(format!(
             "what came after version {after} before the history was cut there (epoch {epoch})"
@@ -94,7 +94,7 @@ fn unknown(export: &Export, summary: &Summary) -> String {
     all.join(", ")
 }
 
-/// The last line.
+/// Describes what was verified.
 fn checked(export: &Export, summary: &Summary) -> String {
     let (seq, phase) = (summary.events, export.head.shown.phase.as_str());
     if seq == 0 {

@@ -1,16 +1,16 @@
-//! `rushroom wal {ls,dump,verify} DIR`: a node's write-ahead log, for people and for scripts.
+//! `rushroom wal {ls,dump,verify} DIR`: read-only inspection of a node's write-ahead log.
 //!
-//! `DIR` is the folder of a node, alive or dead, or the one with the segments. Nothing is changed, locked or repaired.
-//! Reading is `raft_store::wal::inspect`; here are tables, JSON and exit codes:
+//! `DIR` is the data directory of a running or stopped node, or its segment directory. Nothing is modified or locked.
+//! `raft_store::wal::inspect` reads the log, and this module produces tables, JSON and exit codes:
 //!
 //! ```text
-//!   0  sound: proved that nothing that was durable is missing (with --group: nothing of that shard)
-//!   1  damaged (with --group: that shard's, or nobody can say whose)
-//!   2  no log, no such shard in it, it can't be read, or bad arguments
-//!   3  torn: the last batch is in pieces, all before it is sound. After a crash that is as it should be
+//!   0  sound: no durable record is missing (with --group: none of that shard)
+//!   1  corrupt (with --group: the corruption affects that shard, or may)
+//!   2  no log, unknown shard, unreadable log, or bad arguments
+//!   3  torn write: the last batch is incomplete and everything before it is intact, which is normal after a crash
 //! ```
 //!
-//! Deliberately absent: what bidders wrote, and any way to mend a log. A hurt replica comes back from its others.
+//! Bidders' data is never printed. There is no repair command: a corrupt replica is rebuilt from the other replicas.
 
 mod bench;
 
@@ -25,13 +25,13 @@ use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Something that was durable is missing.
+/// Exit code: a durable record is missing.
 const DAMAGED: u8 = 1;
-/// There is no log, or it can't be read.
+/// Exit code: the log is missing or unreadable.
 const UNREADABLE: u8 = 2;
-/// The last batch is in pieces.
+/// Exit code: the last batch is a torn write.
 const TORN: u8 = 3;
-/// Lines that are printed at once.
+/// Bytes of output buffered before each write.
 const CHUNK: usize = 64 * 1024;
 
 #[derive(Subcommand)]
@@ -59,7 +59,7 @@ pub(crate) struct Where {
     json: bool,
 }
 
-/// Does what was asked.
+/// Runs the subcommand.
 pub(crate) fn run(what: &Wal) -> Result<ExitCode> {
     let done = match what {
         Wal::Bench(what) => return bench::bench(what),
@@ -77,10 +77,10 @@ pub(crate) fn run(what: &Wal) -> Result<ExitCode> {
     }
 }
 
-/// A log that can't be read is an answer, not a failure of ours.
+/// The inner error is an unreadable log, which has its own exit code. The outer one is a failure of the command.
 type Answer = Result<Result<ExitCode, WalError>>;
 
-/// What a verdict is to a script. None: there is no such shard.
+/// The exit code for a verdict. `None` means that the shard is not in the log.
 fn code(verdict: Option<Verdict>) -> ExitCode {
     match verdict {
         Some(Verdict::Sound) => ExitCode::SUCCESS,
@@ -90,7 +90,7 @@ fn code(verdict: Option<Verdict>) -> ExitCode {
     }
 }
 
-/// The whole report, and what it says of what was asked for.
+/// Inspects the log, and returns the full report and the verdict for the selected shard or the whole log.
 fn report(place: &Where) -> Result<(Report, Option<Verdict>), WalError> {
     let report = inspect::read(&place.dir)?;
     let verdict = report.verdict(place.group);
@@ -100,7 +100,7 @@ fn report(place: &Where) -> Result<(Report, Option<Verdict>), WalError> {
     Ok((report, verdict))
 }
 
-/// The same with nothing in it of other shards, to be shown.
+/// Filters a report to one shard, for display.
 fn only(mut report: Report, shard: Option<u32>) -> Report {
     if let Some(shard) = shard {
         report.shards.retain(|line| line.shard == shard);
@@ -153,7 +153,7 @@ fn dump(place: &Where) -> Answer {
     });
     failed?;
     say(&text)?;
-    // What isn't there can't be listed: a segment that is gone leaves no line.
+    // Take the exit code from a full inspection, because a missing segment leaves no trace in the dump.
     Ok(read.and_then(|()| report(place)).map(|(_, verdict)| code(verdict)))
 }
 
@@ -258,7 +258,7 @@ fn shards(report: &Report) -> String {
     table(&head, report.shards.iter().map(row).collect())
 }
 
-/// What is wrong, line by line, and what that comes to.
+/// The output of `verify`: one line per problem, then the verdict.
 fn judged(report: &Report, shard: Option<u32>, verdict: Option<Verdict>) -> String {
     let mut out = String::new();
     for lost in &report.lost {
@@ -327,7 +327,7 @@ fn as_json(report: &Report, verdict: Option<Verdict>) -> Value {
     })
 }
 
-/// Numbers to the right of each other, words below each other.
+/// Renders a table with left-aligned columns.
 fn table(head: &[&str], rows: Vec<Vec<String>>) -> String {
     let width = |i: usize| {
         let cells = rows

@@ -1,4 +1,4 @@
-//! The command line of `rushroom admin`.
+//! Command-line arguments of `rushroom admin`.
 
 use crate::tls::{Tls, TlsFault};
 use clap::{Args, Subcommand};
@@ -61,7 +61,7 @@ pub(crate) struct Papers {
 }
 
 impl Papers {
-    /// What to show, if anything is to be shown.
+    /// Loads the client certificate for mutual TLS. Returns `None` if no TLS files are given.
     pub(super) fn open(&self) -> Result<Option<Tls>, TlsFault> {
         match (&self.ca, &self.cert, &self.key) {
             (Some(ca), Some(cert), Some(key)) => Tls::open(ca.clone(), cert.clone(), key.clone(), None).map(Some),

@@ -1,7 +1,7 @@
-//! `rushroom admin backup`: images of shards from the nodes that lead them to an object store, and what lies there.
+//! `rushroom admin backup`: copies shard backups from their leaders to an object store, and lists and verifies them.
 //!
-//! The store's keys stay with whoever calls; nodes know nothing of it. Each image is proven by the node that gives it, and
-//! again here before anything is put: the network in between is trusted with nothing.
+//! Only the CLI has the object store's credentials. The leader verifies each backup ("image") before it sends it. The
+//! CLI verifies it again before the upload, to catch corruption in transit.
 
 use super::args::{Backup, BackupCommand};
 use super::client::{Client, NotReached};
@@ -17,11 +17,11 @@ use std::fmt::Write as _;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// A shard whose leader changes is asked for again so many times.
+/// Attempts per shard, so that a backup survives a leader change.
 const TRIES: usize = 5;
 const AGAIN: Duration = Duration::from_millis(300);
 
-/// Takes backups of the shards that are wanted. Exit code 1 if one of them failed; the others are there all the same.
+/// Backs up the selected shards. A shard that fails does not stop the others, but makes the exit code 1.
 pub(super) async fn take(client: &Client, what: &Backup, as_json: bool) -> Result<ExitCode> {
     let url = what.to.as_deref().unwrap_or_default();
     let store = if what.dry_run {
@@ -85,7 +85,7 @@ pub(super) async fn take(client: &Client, what: &Backup, as_json: bool) -> Resul
     })
 }
 
-/// What would be put: the leader makes and proves the image, and keeps it to itself.
+/// Dry run: the leader builds and verifies the backup, but returns only its header.
 async fn shown(client: &Client, shard: ShardId, as_json: bool) -> Result<pb::ImageHead> {
     let (head, _) = tried(client, shard, true).await?;
     if !as_json {
@@ -134,7 +134,7 @@ async fn image(client: &Client, shard: ShardId, dry_run: bool) -> Result<(pb::Im
     client.elsewhere(&leader.grpc).await?.image(shard.0, dry_run).await
 }
 
-/// `list` and `verify`: the store alone.
+/// Runs `backup list` or `backup verify`. Both read only the object store and contact no node.
 pub(super) async fn look(what: &BackupCommand, as_json: bool) -> Result<ExitCode> {
     match what {
         BackupCommand::List(at) => {
@@ -199,7 +199,7 @@ async fn verify(store: &Store, shard: Option<u32>, as_json: bool) -> Result<Exit
             shard_ranges(&missing)
         ));
     }
-    // An empty place proves nothing.
+    // An empty location fails verification.
     Ok(if sound == found && sound > 0 && missing.is_empty() {
         ExitCode::SUCCESS
     } else {

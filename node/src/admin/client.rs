@@ -1,4 +1,4 @@
-//! A node, as `rushroom admin` asks it.
+//! The gRPC client of `rushroom admin`, connected to one node.
 
 use super::args::Papers;
 use super::wire::{Overview, overview_from};
@@ -9,23 +9,23 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
 
-/// Connecting takes no longer.
+/// Connect timeout.
 const CONNECT: Duration = Duration::from_secs(3);
-/// An answer neither: a change waits for a leader of shard 0, for 10 s at most.
+/// Request timeout. It exceeds the 10 s for which a change may wait for a leader of the meta shard.
 const ANSWER: Duration = Duration::from_secs(20);
-/// A shard that is founded anew: its image travels, is recomputed, and written.
+/// Timeout of a restore or unsafe recovery, which includes uploading, verifying and writing the backup.
 const FOUNDING: Duration = Duration::from_secs(900);
-/// Bytes of an image in one message.
+/// Bytes of backup data per message.
 const IMAGE_CHUNK: usize = 1 << 20;
-/// Longest answer.
+/// Maximum size of a response, in bytes.
 const MESSAGE_MAX: usize = 32 * 1024 * 1024;
 
-/// Why there is no answer.
+/// A failed admin request.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NotReached {
     #[error("{node} was not reached: {why}")]
     Silent { node: String, why: String },
-    /// It answered that whoever asks may not, or not so.
+    /// The node rejected the request as unauthorized or invalid.
     #[error("refused {0}")]
     Denied(String),
 }
@@ -58,7 +58,7 @@ impl Client {
         })
     }
 
-    /// Another node, asked by the same person.
+    /// Connects to another node with the same client certificate.
     pub(super) async fn elsewhere(&self, node: &str) -> Result<Client, NotReached> {
         Client::connect(node, &self.papers).await
     }
@@ -98,13 +98,13 @@ impl Client {
         Ok(reply.map_err(|status| self.answered(&status))?.into_inner())
     }
 
-    /// Who runs which build.
+    /// Fetches the cluster version and each node's build.
     pub(super) async fn versions(&self) -> Result<pb::VersionsReply, NotReached> {
         let reply = self.admin().versions(pb::VersionsRequest {}).await;
         Ok(reply.map_err(|status| self.answered(&status))?.into_inner())
     }
 
-    /// A shard's state, by the node that leads it; of a dry run only what it would be.
+    /// Downloads a backup of `shard`, which this node must lead. A dry run returns only the header.
     pub(super) async fn image(&self, shard: u32, dry_run: bool) -> Result<(pb::ImageHead, Vec<u8>), NotReached> {
         let failed = |status: tonic::Status| self.answered(&status);
         let mut chunks = self
@@ -133,8 +133,8 @@ impl Client {
         Ok((head, body))
     }
 
-    /// Has a shard founded anew at a node: from an image, or from what the node's own replica has. `sent` counts the image's
-    /// bytes that are on their way.
+    /// Restores a shard on `node` from the backup `image`. Without one, runs an unsafe recovery from the node's own
+    /// replica. `sent` counts the bytes handed to the transport, for progress reports.
     pub(super) async fn refound(
         &self,
         node: &str,
@@ -156,7 +156,7 @@ impl Client {
         Ok(reply.map_err(|status| there.answered(&status))?.into_inner())
     }
 
-    /// The node's own replicas.
+    /// Fetches the status of this node's replicas.
     pub(super) async fn status(&self) -> Result<pb::StatusReply, NotReached> {
         let reply = ClusterClient::new(self.channel.clone())
             .status(pb::StatusRequest::default())
@@ -165,7 +165,7 @@ impl Client {
     }
 }
 
-/// An error with its causes: tonic's own says "transport error" only.
+/// Formats an error with its chain of sources, because tonic's top-level message is only "transport error".
 fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();

@@ -1,4 +1,4 @@
-//! The admin API's answers as JSON: what `--json` prints and what `/api/v1/admin/*` gives, the same to the letter.
+//! JSON form of admin responses, shared by `rushroom admin --json` and `/api/v1/admin/*`.
 
 use super::wire::Overview;
 use placement::{ClusterMap, Explained, Move, ShardId};
@@ -15,7 +15,7 @@ fn one_move(shard: ShardId, one: &Move) -> Value {
     })
 }
 
-/// Everything.
+/// The cluster overview: nodes, shards, moves, overrides and audit log.
 pub(crate) fn overview(overview: &Overview) -> Value {
     let map = &overview.map;
     let nodes = map.nodes.values().map(|node| {
@@ -53,7 +53,7 @@ pub(crate) fn overview(overview: &Overview) -> Value {
     })
 }
 
-/// Shards that nobody may open.
+/// Shards that are fenced for a restore or unsafe recovery. No node may open them.
 fn sealed(map: &ClusterMap) -> Vec<Value> {
     let one = |(shard, seal): (&ShardId, &placement::Seal)| {
         json!({
@@ -76,7 +76,7 @@ fn overrides(list: &[placement::Override]) -> Vec<Value> {
     list.iter().map(one).collect()
 }
 
-/// Moves that are over, oldest first.
+/// Finished moves, oldest first.
 pub(crate) fn history(map: &ClusterMap) -> Vec<Value> {
     let one = |ended: &placement::Ended| {
         let mut told = one_move(ended.shard, &ended.what);
@@ -86,13 +86,13 @@ pub(crate) fn history(map: &ClusterMap) -> Vec<Value> {
     map.steering.ended.iter().map(one).collect()
 }
 
-/// What was asked for, oldest first.
+/// The audit log, oldest first.
 pub(crate) fn audit(map: &ClusterMap) -> Vec<Value> {
     let one = |said: &placement::Said| json!({"at_ms": said.at_ms, "who": said.who, "what": said.what, "why": said.why, "version": said.version});
     map.steering.said.iter().map(one).collect()
 }
 
-/// What a change did, or would do.
+/// The result of a cluster change or its dry run.
 pub(crate) fn change(reply: &pb::ChangeReply, dry_run: bool) -> Value {
     if let Some(refused) = &reply.refused {
         return self::refused(refused);
@@ -111,12 +111,12 @@ pub(crate) fn change(reply: &pb::ChangeReply, dry_run: bool) -> Value {
     })
 }
 
-/// Why not.
+/// A rejected request, with its error code and reason.
 pub(crate) fn refused(refused: &pb::Refused) -> Value {
     json!({"refused": {"code": refused.code, "why": refused.why, "may_be_forced": refused.may_be_forced}})
 }
 
-/// Why not, from a text as refusals are written: `[code] why`. None: it is no refusal.
+/// Converts an error message of the form `[code] reason`. Returns `None` for any other text.
 pub(crate) fn refusal(text: &str) -> Option<Value> {
     let (code, why) = text.strip_prefix('[')?.split_once("] ")?;
     Some(refused(&pb::Refused {
@@ -126,7 +126,7 @@ pub(crate) fn refusal(text: &str) -> Option<Value> {
     }))
 }
 
-/// A shard's place.
+/// The explanation of a shard's placement.
 pub(crate) fn explained(explained: &Explained) -> Value {
     let candidates = explained.candidates.iter().map(|c| {
         json!({
@@ -141,7 +141,7 @@ pub(crate) fn explained(explained: &Explained) -> Value {
     })
 }
 
-/// Who runs which build.
+/// The cluster version and each node's build.
 pub(crate) fn versions(reply: &proto::cluster::v1::VersionsReply) -> Value {
     let nodes = reply
         .nodes
@@ -150,7 +150,7 @@ pub(crate) fn versions(reply: &proto::cluster::v1::VersionsReply) -> Value {
     json!({"cluster_version": reply.cluster_version, "nodes": nodes.collect::<Vec<_>>()})
 }
 
-/// What an image is.
+/// The header of a shard backup.
 pub(crate) fn image(head: &pb::ImageHead) -> Value {
     json!({
         "shard": head.shard, "index": head.index, "top": head.top, "auctions": head.auctions, "events": head.events,
@@ -158,7 +158,7 @@ pub(crate) fn image(head: &pb::ImageHead) -> Value {
     })
 }
 
-/// A shard that was founded anew.
+/// The result of a restore or unsafe recovery.
 pub(crate) fn founded(shard: ShardId, node: placement::NodeId, new: &raft_store::Founded) -> Value {
     let mut told = json!({
         "shard": shard.0, "node": node.0, "replica": new.replica.0, "index": new.index, "auctions": new.auctions,
@@ -170,7 +170,7 @@ pub(crate) fn founded(shard: ShardId, node: placement::NodeId, new: &raft_store:
     told
 }
 
-/// Settled auctions that can't be read: which, what each lacks, and how many more nobody can name.
+/// Settled auctions with unreadable records: what each known id is missing, and the number of unknown ids.
 pub(crate) fn lost(lost: &raft_store::Lost) -> Value {
     let named = lost.auctions.iter();
     let named: serde_json::Map<String, Value> = named.map(|(id, what)| (id.to_string(), json!(what))).collect();

@@ -1,15 +1,15 @@
-//! `rushroom admin`: an operator's commands, and the service that answers them.
+//! Cluster administration: the `rushroom admin` CLI and the gRPC service behind it.
 //!
 //! ```text
-//!   rushroom admin … --> client (gRPC) --> any node: service --> Host::steer --> shard 0
+//!   rushroom admin … --> client (gRPC) --> any node: service --> Host::steer --> meta shard (0)
 //!        tables, json <-- wire <---------------'
 //! ```
 //!
-//! Operators plan, read, apply: every write takes `--dry-run`; `plan show` is one for all that is open; `--version` applies
-//! to what was read and nothing else. What would break something is refused with the reason; a few things go with
-//! `--force REASON`, which is kept in the audit.
+//! The workflow is plan, review, apply. Every write accepts `--dry-run`, and `plan show` is the dry run of a rebalance.
+//! `--version` makes a change conditional on the map version that was reviewed. An unsafe change is rejected with a
+//! reason. `--force REASON` overrides some checks and is recorded in the audit log.
 //!
-//! Exit codes: 0 done, 1 refused or failed, 2 not understood (clap's), 3 not reached, 4 `--wait` gave up.
+//! Exit codes: 0 success, 1 rejected or failed, 2 usage error (from clap), 3 node unreachable, 4 `--wait` timed out.
 
 mod args;
 mod backup;

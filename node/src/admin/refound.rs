@@ -1,14 +1,14 @@
-//! `rushroom admin restore` and `unsafe-recover`: a shard founded anew, from a backup or from the one replica that is left.
+//! `rushroom admin restore` and `unsafe-recover`: recreates ("refounds") a shard from a backup or a surviving replica.
 //!
 //! ```text
-//!   restore:         store --read, recomputed--> here --image--> a node: recomputed again, sealed, planted, founded
-//!   unsafe-recover:  every node: what have you got? --> shown --(--force)--> the node with most: sealed, planted, founded
+//!   restore:         object store --> CLI verifies --> target node: verify again, fence, install, bootstrap
+//!   unsafe-recover:  list the replicas --(--force)--> node with the longest log: fence, install, bootstrap
 //! ```
 //!
-//! Both say first what they would do. Whoever stops in the middle leaves a shard that is closed everywhere (`[shard_sealed]`, in
-//! `admin status`); the same command goes on where that one stopped.
+//! Both commands print their plan first. An interrupted run leaves the shard fenced on all nodes (`[shard_sealed]` in
+//! `admin status`), and running the same command again resumes it.
 //!
-//! Deliberately absent: waiting for the other replicas. The mover brings them, as after any loss.
+//! Neither command waits for the other replicas. The mover rebuilds them, as it does after any replica loss.
 
 use super::args::{AdminArgs, Recover, Restore};
 use super::client::{Client, NotReached};
@@ -33,10 +33,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Work that takes longer says how far it is, each time that this has passed.
+/// Interval between progress reports.
 const TOLD_EVERY: Duration = Duration::from_secs(2);
 
-/// See the module.
+/// Restores one shard from the named backup, or from its newest one.
 pub(super) async fn restore(client: &Client, shard: ShardId, what: &Restore, args: &AdminArgs) -> Result<ExitCode> {
     let overview = client.overview().await?;
     if shard == ShardId::META || shard.0 > overview.map.shards {
@@ -53,7 +53,7 @@ pub(super) async fn restore(client: &Client, shard: ShardId, what: &Restore, arg
             .await?
             .with_context(|| format!("[backup_missing] no backup of shard {} lies there", shard.0))?,
     };
-    // All of it is read and recomputed before any node is asked for anything.
+    // Verify the whole backup before changing anything in the cluster.
     let (manifest, _, body) = store.read(&name).await?;
     fits(&manifest, &overview, shard)?;
     let node = chosen(&overview, shard, what.on)?;
@@ -91,7 +91,7 @@ pub(super) async fn newest(store: &Store, shard: ShardId) -> Result<Option<Strin
     Ok(listed.into_iter().rfind(sound).map(|newest| newest.name))
 }
 
-/// Another cluster's cut puts auctions where nobody would look for them.
+/// Checks that the backup is of this shard and shard count. The count decides which shard owns an auction.
 pub(super) fn fits(manifest: &Manifest, overview: &Overview, shard: ShardId) -> Result<()> {
     if manifest.shard != shard.0 {
         bail!(
@@ -107,12 +107,12 @@ pub(super) fn fits(manifest: &Manifest, overview: &Overview, shard: ShardId) -> 
     Ok(())
 }
 
-/// The node that is named, or the first that has the shard and answers, or any that answers and takes shards.
+/// Picks the target node: `named` if given, else a live node with a replica, else any live node that accepts shards.
 pub(super) fn chosen(overview: &Overview, shard: ShardId, named: Option<u64>) -> Result<NodeId> {
     if let Some(node) = named {
         return Ok(NodeId(node));
     }
-    // Where a founding broke off it goes on.
+    // Resume an interrupted restore on the same node.
     if let Some(seal) = overview.map.steering.sealed.get(&shard) {
         return Ok(seal.node);
     }
@@ -127,14 +127,14 @@ pub(super) fn chosen(overview: &Overview, shard: ShardId, named: Option<u64>) ->
     alive.next().context("no node that could take the shard answers")
 }
 
-/// What a node has of a shard.
+/// The state of one replica of the shard to recover.
 struct Left {
     node: NodeId,
-    /// Role, applied, last; none: it doesn't answer, or has no replica open.
+    /// Raft role, applied index and last log index. `Ok(None)` if the node has no open replica.
     has: Result<Option<(String, u64, u64)>, NotReached>,
 }
 
-/// See the module.
+/// Unsafe recovery: recreates a shard that lost its quorum from one replica. Without `--force`, only prints the plan.
 pub(super) async fn recover(client: &Client, what: &Recover, args: &AdminArgs) -> Result<ExitCode> {
     let shard = ShardId(what.shard);
     let overview = client.overview().await?;
@@ -182,7 +182,7 @@ pub(super) async fn recover(client: &Client, what: &Recover, args: &AdminArgs) -
     found(client, &overview, node, head, None, args).await
 }
 
-/// Says what a founding at a node would be refused for, or would lose.
+/// Dry-runs the recovery on `node`, to learn whether it would be rejected and which auctions would be lost.
 async fn weighed(
     client: &Client,
     overview: &Overview,
@@ -190,7 +190,7 @@ async fn weighed(
     mut head: pb::RefoundHead,
 ) -> Result<pb::RefoundReply> {
     head.dry_run = true;
-    // Weighed as if a reason had been given: whether there is one shows when it's meant.
+    // Supply a placeholder reason, so that a missing `--force` does not hide the other findings.
     head.force.get_or_insert_with(|| "dry run".to_owned());
     let reply = client
         .refound(grpc_of(overview, node)?, head, None, &Arc::default())
@@ -207,7 +207,7 @@ fn grpc_of(overview: &Overview, node: NodeId) -> Result<&str> {
     Ok(&known.grpc)
 }
 
-/// Lost auctions, a line each.
+/// Formats the lost auctions, one per line.
 fn told(lost: &proto::log::v1::Lost) -> String {
     let mut told = String::new();
     for one in &lost.auctions {
@@ -293,7 +293,7 @@ pub(super) fn head(shard: ShardId, force: Option<&str>, args: &AdminArgs) -> pb:
     }
 }
 
-/// Does something that may take long, and says how far it is now and then.
+/// Awaits `work` and periodically prints progress to stderr.
 async fn telling<T>(how_far: impl Fn(Duration) -> String, work: impl Future<Output = T>) -> T {
     let began = Instant::now();
     let mut told = tokio::time::interval_at((began + TOLD_EVERY).into(), TOLD_EVERY);
@@ -306,7 +306,7 @@ async fn telling<T>(how_far: impl Fn(Duration) -> String, work: impl Future<Outp
     }
 }
 
-/// How far a founding is that has had `sent` of its image's bytes, in words.
+/// The progress line of a restore that has uploaded `sent` of `of` bytes.
 fn founding(sent: u64, of: u64, took: Duration) -> String {
     const MIB: u64 = 1 << 20;
     let seconds = took.as_secs();

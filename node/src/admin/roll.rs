@@ -1,14 +1,13 @@
-//! `rushroom admin rolling-restart`: nodes one after the other, each only while all others are whole.
+//! `rushroom admin rolling-restart`: runs the operator's restart command for one node at a time.
 //!
-//! What restarts a process is the operator's (systemd, a container runtime, a script); this decides *when*. A node that is
-//! told to stop hands its leaderships over by itself. Before each one: every node answers, every shard is led, nothing moves;
-//! then the cluster is asked (`Change::Restart`): it says no where a shard would be left without a majority that is open and
-//! has its log, or an auction that the node leads closes within 30 s, and writes down what it allows. A reason overrides
-//! that. After the last one: all is whole again, or the roll has failed.
+//! Before each restart, and after the last, all nodes must be alive, all shards must have a leader, and no move may be
+//! in progress. Each restart also needs approval (`Change::Restart`), which is recorded in the audit log. The cluster
+//! rejects it if a shard would lose its quorum of open replicas that have the log, or if an auction that the node leads
+//! closes within 30 s. `--force` overrides that. A stopping node transfers its leaderships by itself.
 //!
-//! A node that leads many busy shards may never have such a moment. While it waits, its shards with live auctions are
-//! transferred one by one, each when it has no imminent close, and a temporary override keeps them away. After `--quiet-wait`
-//! the remaining transfers are forced. The restart itself is not, so the quorum check still applies.
+//! A node that leads many busy shards may always have an imminent close. While it waits, its shards with live auctions
+//! are transferred one by one, each when it has no imminent close, and a temporary override keeps them away. After
+//! `--quiet-wait` the remaining transfers are forced. The restart itself is not, so the quorum check still applies.
 
 use super::args::{AdminArgs, Roll};
 use super::client::Client;
@@ -23,12 +22,12 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-/// Between two looks.
+/// Poll interval.
 const LOOK: Duration = Duration::from_millis(250);
-/// For so long, and the roll's own patience, a leadership stays where it was handed to; then it may come home.
+/// A transferred leadership stays with its successor for this long plus `--timeout`. Then it may move back.
 const ASIDE: Duration = Duration::from_secs(120);
 
-/// What keeps the cluster from being whole; none: it is.
+/// Returns the reason why the cluster is unhealthy, or `None` if it is healthy.
 pub(super) fn not_whole(o: &Overview) -> Option<String> {
     let gone = |node: &&NodeId| o.map.standing(**node) == Standing::Decommissioned;
     if let Some(node) = o.map.nodes.keys().find(|node| !gone(node) && !o.alive.contains(node)) {
@@ -41,7 +40,7 @@ pub(super) fn not_whole(o: &Overview) -> Option<String> {
     (moves > 0).then(|| format!("{moves} moves are under way"))
 }
 
-/// Rolls; exit code 1 where it stopped.
+/// Runs the rolling restart. The exit code is 1 if it stops early.
 pub(super) async fn roll(client: &Client, how: &Roll, args: &AdminArgs) -> Result<ExitCode> {
     let first = client.overview().await?;
     let order = match order(&first, how) {
@@ -77,7 +76,7 @@ pub(super) async fn roll(client: &Client, how: &Roll, args: &AdminArgs) -> Resul
     })
 }
 
-/// Who leads shard 0 comes last, so that it changes hands once. Who has left isn't there to be restarted.
+/// The default order skips decommissioned nodes and ends with the meta shard's leader, so that it changes only once.
 fn order(first: &Overview, how: &Roll) -> Result<Vec<NodeId>, Refusal> {
     let wanted: Vec<NodeId> = how.nodes.iter().copied().map(NodeId).collect();
     if let Some(unknown) = wanted.iter().find(|node| !first.map.nodes.contains_key(node)) {
@@ -92,7 +91,7 @@ fn order(first: &Overview, how: &Roll) -> Result<Vec<NodeId>, Refusal> {
     Ok(all)
 }
 
-/// Restarts them; why it stopped, if it did.
+/// Restarts the nodes in order. Returns the reason if it stops early.
 async fn one_by_one(
     client: &Client,
     first: &Overview,
@@ -125,7 +124,7 @@ async fn one_by_one(
     Ok(missing.map(|why| format!("the last node did not come back whole: {why}")))
 }
 
-/// What a roll would do, and what stands against it now.
+/// Dry run: prints each restart command and whatever currently blocks it.
 async fn show(client: &Client, order: &[NodeId], how: &Roll, args: &AdminArgs) -> Result<()> {
     for node in order {
         let command = how.command.replace("{node}", &node.0.to_string());
@@ -137,7 +136,7 @@ async fn show(client: &Client, order: &[NodeId], how: &Roll, args: &AdminArgs) -
     Ok(())
 }
 
-/// Asks whether a node may be restarted now; what is granted stands in the audit.
+/// Requests approval to restart `node`, and returns the rejection, if any. An approval is recorded in the audit log.
 async fn ask(
     client: &Client,
     node: NodeId,
@@ -155,7 +154,7 @@ async fn ask(
     Ok(client.change(request).await?.refused)
 }
 
-/// Waits until a node may be restarted: until its shards have a majority without it, and nothing that it leads closes soon.
+/// Waits until the restart of `node` is approved. Returns the reason on a timeout or a permanent rejection.
 async fn until_allowed(client: &Client, node: NodeId, how: &Roll, args: &AdminArgs) -> Result<Option<String>> {
     let started = Instant::now();
     let deadline = started + Duration::from_secs(how.timeout);
@@ -229,7 +228,7 @@ async fn step_aside(client: &Client, node: NodeId, overdue: bool, how: &Roll, ar
     Ok(())
 }
 
-/// Waits until every node says that all is whole; what is missing if that doesn't come.
+/// Waits until every node reports a healthy cluster. On a timeout, returns the remaining problem.
 async fn until_whole(client: &Client, first: &Overview, how: &Roll) -> Option<String> {
     let deadline = Instant::now() + Duration::from_secs(how.timeout);
     loop {
@@ -241,7 +240,7 @@ async fn until_whole(client: &Client, first: &Overview, how: &Roll) -> Option<St
     }
 }
 
-/// Asks each node: one that has just started hears the others before they hear it.
+/// Returns the first problem that any node reports. A restarted node sees its peers as alive before they see it.
 async fn missing(client: &Client, first: &Overview) -> Option<String> {
     for node in first.map.nodes.values() {
         if first.map.standing(node.id) == Standing::Decommissioned {

@@ -1,4 +1,4 @@
-//! Runs one command of `rushroom admin`: asks, prints, waits.
+//! Dispatches `rushroom admin` commands: sends the request, prints the response, and optionally waits for completion.
 
 use super::args::{
     AdminArgs, Backup, ClusterCommand, Command, How, NodeCommand, OpsCommand, PlanCommand, ShardCommand, Wished,
@@ -13,24 +13,24 @@ use proto::cluster::v1 as pb;
 use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Not reached.
+/// Exit code for an unreachable node.
 const UNREACHED: u8 = 3;
-/// `--wait` gave up.
+/// Exit code for a `--wait` that timed out.
 const GAVE_UP: u8 = 4;
-/// How long a node may take to learn who has the newest map.
+/// How long to wait for an up-to-date cluster map before showing a possibly stale one.
 const NEWEST: Duration = Duration::from_secs(2);
 /// How long a node that has just started may take to get the cluster map.
 const MAP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Between two looks while waiting.
+/// Poll interval.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// Wall time, unix ms: for people, and for what expires.
+/// Wall-clock time in Unix milliseconds, for display and for expiry times.
 pub(crate) fn wall_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// Does what the command line says.
+/// Runs one admin command and maps its errors to exit codes.
 pub(crate) async fn run(args: AdminArgs, completion: impl FnOnce(clap_complete::Shell) -> String) -> Result<ExitCode> {
     if let Command::Completion { shell } = &args.command {
         return say(&completion(*shell));
@@ -58,7 +58,7 @@ pub(crate) async fn run(args: AdminArgs, completion: impl FnOnce(clap_complete::
     }
 }
 
-/// Prints a refusal as JSON; what is none (`[code] why`) isn't for programs.
+/// Prints an error of the form `[code] reason` as JSON. Prints nothing for other text.
 pub(super) fn refused(text: &str) -> Result<()> {
     if let Some(refusal) = json::refusal(text) {
         say(&format!("{refusal:#}\n"))?;
@@ -128,7 +128,7 @@ impl Asking<'_> {
         self.print(&json::overview(&overview), || table(&overview))
     }
 
-    /// The cluster by the newest map: a node that has just started doesn't know who has it, for a moment.
+    /// Fetches an up-to-date overview. Retries briefly, because a starting node does not know the meta leader yet.
     async fn newest(&self) -> Result<Overview, NotReached> {
         let deadline = Instant::now() + NEWEST;
         loop {
@@ -255,7 +255,7 @@ impl Asking<'_> {
         })
     }
 
-    /// Says why not; as JSON too, if that was asked for.
+    /// Reports a rejection on stderr, and with `--json` also on stdout.
     fn refused(&self, refused: &pb::Refused) -> Result<ExitCode> {
         if self.args.json {
             say(&format!("{:#}\n", json::refused(refused)))?;
@@ -264,7 +264,7 @@ impl Asking<'_> {
         Ok(ExitCode::FAILURE)
     }
 
-    /// The shards of the asked node's leaders with most live auctions, asked of every node that answers.
+    /// Prints the 20 shards with the most live auctions, collected from the leaders on all reachable nodes.
     async fn top(&self) -> Result<ExitCode> {
         let overview = self.client.overview().await?;
         let mut rows: Vec<(u32, u32, u64, u64)> = Vec::new();
@@ -301,7 +301,7 @@ impl Asking<'_> {
             force: how.force.clone(),
             version: how.version,
             dry_run: how.dry_run,
-            // Of a node that joins. Whoever lets it in by hand vouches for its build; an older one would stop itself.
+            // A manual join assumes that the node runs this build. A node that is too old stops itself.
             newest: raft_store::versions::NEWEST,
         };
         let reply = self.client.change(request).await?;
@@ -317,7 +317,7 @@ impl Asking<'_> {
         Ok(ExitCode::SUCCESS)
     }
 
-    /// Until nothing has to move and no node that shouldn't lead does; progress goes to stderr.
+    /// Waits until no moves remain and only active nodes lead shards. Prints progress to stderr.
     async fn wait(&self, how: &How) -> Result<ExitCode> {
         let deadline = Instant::now() + Duration::from_secs(how.timeout);
         let (mut most, mut told) = (0, String::new());
@@ -347,7 +347,7 @@ impl Asking<'_> {
     }
 }
 
-/// A refusal as a person reads it.
+/// Formats a rejection for the terminal.
 pub(super) fn told(refused: &pb::Refused) -> String {
     let hint = if refused.may_be_forced {
         " (--force REASON overrides this)"
@@ -357,14 +357,14 @@ pub(super) fn told(refused: &pb::Refused) -> String {
     format!("refused [{}]: {}{hint}", refused.code, refused.why)
 }
 
-/// How much of something is done, as a picture.
+/// Renders a progress bar.
 pub(super) fn bar(done: usize, of: usize) -> String {
     const WIDTH: usize = 24;
     let full = done.min(of) * WIDTH / of.max(1);
     format!("[{}{}]", "#".repeat(full), ".".repeat(WIDTH - full))
 }
 
-/// One line of progress: a bar, and what is under way.
+/// One progress line: a bar and the moves in progress.
 fn progress(o: &Overview, most: usize, left: usize) -> String {
     let steps = o
         .map
@@ -394,7 +394,7 @@ mod tests {
     use super::{NodeId, Overview, ShardId, progress};
     use placement::{Move, ReplicaId, Step};
 
-    /// Moves of shards 1 and on, at these steps; what some shard waits for.
+    /// An overview in which shards 1, 2, … are moving at `steps`, and shard 1 is blocked by `waits`.
     fn overview(steps: &[Step], waits: Option<&str>) -> Overview {
         let mut overview = Overview::default();
         for (shard, step) in (1..).map(ShardId).zip(steps) {
@@ -414,7 +414,7 @@ mod tests {
         overview
     }
 
-    /// The bar is what is done of the most that there was to do; of many moves the first four are named.
+    /// The bar is relative to the peak number of pending moves. At most four moves are listed.
     #[test]
     fn progress_in_a_line() {
         let check = |steps: &[Step], waits, most, left, line: &str| {

@@ -1,8 +1,8 @@
-//! `cluster.v1.Admin`: what operators ask of any node.
+//! The `cluster.v1.Admin` gRPC service, which every node serves to operators.
 //!
-//! Who asks is who the certificate says (`tls::gate` has let them in by their role): the name that a caller gives itself is
-//! kept beside it, and alone only where nodes talk in the clear. A node may ask for one thing: to be let in itself. Who asks
-//! over HTTP is checked by the edge.
+//! `tls::gate` has already authorized the call by the role in the client certificate. The audit log records that
+//! certificate's identity next to the name that the caller claims. Without TLS it has only the claimed name. A node
+//! certificate may request only the node's own join or address change. The edge authorizes admin requests over HTTP.
 
 use super::wire::{change_from, overview_to, plan_to, refused_to};
 use crate::metrics;
@@ -16,18 +16,18 @@ use raft_store::{Ask, Founded, RefoundError, Source, SteerError, Weighed, codec:
 use std::{sync::Arc, time::Duration};
 use tonic::{Request, Response, Status};
 
-/// Pace of `Watch`: what didn't change isn't sent again.
+/// Poll interval of `Watch`. An unchanged overview is not sent again.
 const WATCH: Duration = Duration::from_millis(200);
 
-/// Bytes of an image in one message.
+/// Bytes of backup data per message.
 const IMAGE_CHUNK: usize = 1 << 20;
-/// Largest image that is taken in.
+/// Maximum size of an uploaded backup, in bytes.
 const IMAGE_MAX: u64 = 4 << 30;
 
-/// Serves operators.
+/// Implements `cluster.v1.Admin`.
 pub(crate) struct AdminService(pub(crate) Arc<AdminPort>);
 
-/// Plans and stores a change, with every refusal as an answer.
+/// Plans and commits a cluster change. A rejection is part of the reply, not a gRPC error.
 pub(crate) async fn change(host: &raft_store::Host, request: pb::ChangeRequest) -> pb::ChangeReply {
     let (dry_run, forced) = (request.dry_run, request.force.is_some());
     let reply = answer(host, request).await;
@@ -40,7 +40,7 @@ pub(crate) async fn change(host: &raft_store::Host, request: pb::ChangeRequest) 
     reply
 }
 
-/// Founds a shard anew on this node. It goes on to its end though whoever asked has gone.
+/// Runs a restore or unsafe recovery on this node. It has its own task, so it completes even if the caller disconnects.
 pub(crate) fn found(
     host: raft_store::Host,
     shard: ShardId,
@@ -65,7 +65,7 @@ pub(crate) fn found(
     })
 }
 
-/// A reason that says something.
+/// The `--force` reason, unless it is blank.
 pub(crate) fn reason(force: Option<&str>) -> Option<&str> {
     force.filter(|why| !why.trim().is_empty())
 }
@@ -99,7 +99,7 @@ async fn answer(host: &raft_store::Host, request: pb::ChangeRequest) -> pb::Chan
     }
 }
 
-/// Why not, with its code.
+/// Converts a `SteerError` to a rejection with an error code.
 pub(crate) fn refused(error: &SteerError) -> pb::Refused {
     let (code, may_be_forced) = match error {
         SteerError::Refused(refusal) => (refusal.code(), refusal.may_be_forced()),
@@ -118,7 +118,7 @@ fn caller<T>(request: &Request<T>) -> Option<Identity> {
     caller.and_then(|caller| caller.identity.clone())
 }
 
-/// The name for the audit: the certificate's, and what the caller calls itself if that is something else.
+/// The name for the audit log: the certificate's identity, plus the claimed name if that differs.
 fn signed(caller: Option<&Identity>, claimed: &str) -> String {
     match caller {
         None => claimed.to_owned(),
@@ -133,7 +133,7 @@ fn signed(caller: Option<&Identity>, claimed: &str) -> String {
     }
 }
 
-/// Who asks for a change, if they may.
+/// Authorizes a change request and returns the caller's name for the audit log.
 fn asks(caller: Option<&Identity>, request: &pb::ChangeRequest) -> Result<String, Status> {
     if let Some(Identity::Node(node)) = caller {
         use pb::change_request::Change::{Address, Join};
@@ -148,7 +148,7 @@ fn asks(caller: Option<&Identity>, request: &pb::ChangeRequest) -> Result<String
     Ok(signed(caller, &request.who))
 }
 
-/// What a shard is to be founded from, whole.
+/// Reads a restore or recovery request from the stream: the header, then the whole backup if there is one.
 async fn founding(mut chunks: tonic::Streaming<pb::RefoundChunk>) -> Result<(pb::RefoundHead, Source), Status> {
     let bad = |what: &str| Status::invalid_argument(format!("[invalid] {what}"));
     let Some(pb::refound_chunk::Part::Head(head)) = chunks.message().await?.and_then(|chunk| chunk.part) else {
@@ -245,7 +245,7 @@ impl Admin for AdminService {
         let who = signed(caller.as_ref(), &head.who);
         let (host, shard) = (self.0.host.clone(), ShardId(head.shard));
         let weighed = host.weigh(shard, &source, reason(head.force.as_deref())).await;
-        // What the founding needs of it was read; the bytes go.
+        // Free the uploaded bytes: `weighed` holds everything that the restore needs.
         drop(source);
         let done = match weighed {
             Ok(weighed) if head.dry_run => {
@@ -302,7 +302,7 @@ impl Admin for AdminService {
     }
 }
 
-/// What a founding would come to.
+/// The reply to a dry run of a restore or unsafe recovery.
 fn shown(weighed: &Weighed) -> pb::RefoundReply {
     let image = weighed.image.as_ref();
     pb::RefoundReply {
@@ -322,7 +322,7 @@ mod tests {
     #[test]
     fn the_audit_names_the_certificate() {
         let alice = Identity::Operator("alice".into());
-        // caller | claims | kept
+        // (certificate identity, claimed name, name in the audit log)
         let table = [
             (None, "bob", "bob"),
             (Some(&alice), "", "operator alice"),

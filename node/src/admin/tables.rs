@@ -1,11 +1,11 @@
-//! Answers as a person likes to read them: aligned columns, words for states, times ago.
+//! Human-readable output of `rushroom admin`: aligned tables and relative times.
 
 use super::wire::Overview;
 use placement::{ClusterMap, Explained, NodeId, ShardId, plan::open_moves};
 use proto::cluster::v1 as pb;
 use std::fmt::Write as _;
 
-/// Rows under a head, columns as wide as they must be; numbers to the right.
+/// Renders a table with a header row. Columns fit their content, and numeric columns are right-aligned.
 pub(super) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
     let width = |i: usize| {
         let cells = rows
@@ -49,7 +49,7 @@ fn or_dash(node: Option<u64>) -> String {
     node.map_or("-".into(), |node| node.to_string())
 }
 
-/// A moment before `now_ms`.
+/// Formats `then_ms` relative to `now_ms`, such as "2 min ago".
 pub(super) fn ago(then_ms: u64, now_ms: u64) -> String {
     match now_ms.saturating_sub(then_ms) / 1_000 {
         s @ 0..=119 => format!("{s} s ago"),
@@ -59,7 +59,7 @@ pub(super) fn ago(then_ms: u64, now_ms: u64) -> String {
     }
 }
 
-/// Builds, and what can be done about the cluster's version.
+/// Each node's build, and whether the cluster version can be upgraded.
 pub(super) fn versions(reply: &pb::VersionsReply) -> String {
     let rows: Vec<Vec<String>> = reply
         .nodes
@@ -205,7 +205,7 @@ pub(super) fn shards(o: &Overview) -> String {
     table(&["shard", "leader", "replicas", "goal", "step"], &rows)
 }
 
-/// What is under way and what waits.
+/// Moves in progress, pending moves and blocked leadership transfers.
 pub(super) fn moves(o: &Overview) -> String {
     let under_way = o.map.steering.moves.iter().map(|(shard, one)| {
         let back = if one.back { " (going back)" } else { "" };
@@ -231,7 +231,7 @@ pub(super) fn moves(o: &Overview) -> String {
                 m.reason,
             ]
         });
-    // What a draining node leads, and may not give away yet.
+    // Shards that wait without a move: their leader is draining, but may not transfer leadership yet.
     let moves = |shard: &ShardId| o.map.steering.moves.contains_key(shard) || o.map.steering.goal.contains_key(shard);
     let led = o.waits.iter().filter(|(shard, _)| !moves(shard)).map(|(shard, why)| {
         let leader = o.leaders.get(shard);
@@ -298,7 +298,7 @@ pub(super) fn ops(o: &Overview, now_ms: u64) -> String {
     table(&["when", "who", "what", "version", "forced because"], &rows) + "\n" + &moves(o)
 }
 
-/// What a change did, or would do.
+/// The result of a cluster change or its dry run.
 pub(super) fn change(reply: &pb::ChangeReply, dry_run: bool) -> String {
     let mut out = String::new();
     for warning in &reply.warnings {

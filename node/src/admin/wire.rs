@@ -1,24 +1,24 @@
-//! The admin API's words to the core's, and back.
+//! Conversions between the admin API's protobuf messages and the `placement` types.
 
 use placement::{Change, ClusterMap, NodeId, Plan, ShardId};
 use proto::cluster::v1::{self as pb, change_request::Change as Pb};
 use raft_store::codec::{BadWire, Wire as _};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a node knows of the cluster.
+/// One node's view of the cluster.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(crate) struct Overview {
-    /// Who answers.
+    /// The responding node.
     pub(crate) node: NodeId,
-    /// The map.
+    /// The cluster map.
     pub(crate) map: ClusterMap,
-    /// Nodes that it hears.
+    /// Nodes that its failure detector considers alive.
     pub(crate) alive: BTreeSet<NodeId>,
-    /// Who leads, as far as it knows.
+    /// The last known leader of each shard.
     pub(crate) leaders: BTreeMap<ShardId, NodeId>,
-    /// What moves wait for.
+    /// Why each blocked move is waiting.
     pub(crate) waits: BTreeMap<ShardId, String>,
-    /// The node that leads shard 0 didn't answer: there may be a newer map.
+    /// The meta shard's leader did not respond, so `map` may be stale.
     pub(crate) may_be_old: bool,
     /// Problems with the configuration of the nodes.
     pub(crate) warnings: Vec<String>,
@@ -61,7 +61,7 @@ pub(crate) fn overview_from(proto: pb::OverviewReply) -> Result<Overview, BadWir
     })
 }
 
-/// `Lose` is the mover's own, `HandedOver` a transfer's note, `Copy` a backup's, `Seal` and `Found` a founding's (`Admin.Refound`): no form here.
+/// Encodes a change. Returns `None` for one that is only made internally, such as by the mover, a backup or a restore.
 pub(crate) fn change_to(change: &Change, owner: &str) -> Option<(Pb, String)> {
     let pb = match change {
         Change::Join(node) => Pb::Join(node.to_proto()),
@@ -117,7 +117,7 @@ pub(crate) fn change_from(proto: Pb, who: &str) -> Result<Change, BadWire> {
             to: NodeId(m.to),
             owner: who.to_owned(),
         },
-        // Whose it is, is who asks: a caller may call itself what it likes, and the certificate says otherwise.
+        // The owner is the authenticated caller. The owner field in the request is not trusted.
         Pb::Override(o) => Change::Override(placement::Override {
             owner: who.to_owned(),
             ..placement::Override::from_proto(o)?

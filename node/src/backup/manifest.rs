@@ -1,15 +1,15 @@
-//! A manifest: what a backup consists of, and what must come out of it.
+//! The backup manifest: lists a backup's parts with their checksums, and the state that they must decode to.
 
 use super::BackupError;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
-/// The form that this build writes and reads.
+/// The format that this build writes and reads.
 pub(super) const FORMAT: &str = "rushroom-backup/1";
-/// No manifest is longer.
+/// Maximum size of a manifest.
 pub(super) const BYTES_MAX: usize = 1 << 20;
 
-/// One object of the image.
+/// One chunk of a backup, stored as one object.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Part {
@@ -18,25 +18,25 @@ pub(crate) struct Part {
     pub(crate) sha256: String,
 }
 
-/// See the module.
+/// The content of `manifest.json`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Manifest {
     pub(crate) format: String,
     pub(crate) shard: u32,
-    /// Auction shards of the cluster: a backup of another cluster's cut doesn't fit.
+    /// The cluster's number of auction shards. A backup can be restored only into a cluster with the same number.
     pub(crate) shards: u32,
     pub(crate) index: u64,
     pub(crate) top: u64,
     pub(crate) auctions: u64,
     pub(crate) events: u64,
-    /// The state's digest.
+    /// Digest of the shard's state, in hex.
     pub(crate) digest: String,
-    /// When it was taken, unix ms: for people.
+    /// Wall-clock time of the backup, in Unix milliseconds.
     pub(crate) taken_ms: u64,
     pub(crate) bytes: u64,
     pub(crate) parts: Vec<Part>,
-    /// SHA-256 of this manifest with an empty seal.
+    /// Checksum: the SHA-256 of this manifest with `seal` empty.
     pub(crate) seal: String,
 }
 
@@ -55,14 +55,14 @@ impl Manifest {
         Ok(sha256(&bytes))
     }
 
-    /// As it is put into the store.
+    /// Fills in the checksum and serializes the manifest.
     pub(super) fn sealed(mut self) -> Result<(Manifest, Vec<u8>), BackupError> {
         self.seal = self.sealing()?;
         let bytes = serde_json::to_vec_pretty(&self).map_err(|error| BackupError::Damaged(error.to_string()))?;
         Ok((self, bytes))
     }
 
-    /// Read back, and believed only if its seal holds.
+    /// Parses a manifest and checks its format, checksum and total size.
     pub(super) fn read(bytes: &[u8]) -> Result<Manifest, BackupError> {
         let damaged = |what: String| BackupError::Damaged(format!("the manifest: {what}"));
         let manifest: Manifest = serde_json::from_slice(bytes).map_err(|error| damaged(error.to_string()))?;

@@ -1,21 +1,21 @@
-//! Backups of shards in an object store: written so that half of one is never taken for one, read with no trust in the store.
+//! Shard backups in an object store. A partial write never counts as a backup, and every read is fully verified.
 //!
 //! ```text
-//!   URL/shard-0003/000001763850123456-00000000000000004711/part-00000   8 MiB at most
+//!   URL/shard-0003/000001763850123456-00000000000000004711/part-00000       at most 8 MiB
 //!                                                          part-00001
-//!                                                          manifest.json    last: without it there is no backup
+//!                                                          manifest.json    written last; commits the backup
 //!   URL/cluster/000001763850123456.json                                      one for each `backup --all` (`cluster`)
 //! ```
 //!
-//! A backup is one shard's image (`raft_store::image`) at one applied index. Its name is the wall time and the index, so
-//! names sort by age. The manifest names each part with length and SHA-256, carries the state's digest, and is sealed by a
-//! checksum of itself. Whoever reads checks all of them, and then recomputes the state: every chain, every rule, the digest.
+//! A backup is one shard's state (`raft_store::image`) at one applied index. It is named after the wall-clock time and
+//! that index, so names sort by age. The manifest has each part's length and SHA-256, the state digest and its own
+//! checksum. A reader checks all of these, and then recomputes the state: hash chains, auction rules and digest.
 //!
-//! Nothing is ever overwritten: a manifest is put only where none is. Who dies in the middle leaves parts without a manifest;
-//! `list` names them, and deleting them harms nobody.
+//! A manifest is created only if absent, so it is never overwritten. A writer that crashes leaves parts without a
+//! manifest. `list` shows them, and they are safe to delete.
 //!
-//! Deliberately absent: deleting (the store's own rules for age know that better), encryption (the store's, or the disk's).
-//! An image holds what is hidden from bidders, maxima and reserves: it is for operators only.
+//! Retention and encryption are left to the object store or the disk. Backups contain data that is hidden from bidders
+//! (maximum bids and reserves), so only operators should have access.
 
 mod cluster;
 mod manifest;
@@ -29,19 +29,19 @@ pub(crate) use store::{Listed, Store};
 
 use crate::objects::OpenError;
 
-/// Why a backup isn't one, or can't be read.
+/// A failure to write, read or verify a backup.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BackupError {
-    /// The URL can't be used.
+    /// The URL is invalid.
     #[error("[backup_url] {0}")]
     Url(String),
-    /// The store said no, or nothing.
+    /// The object store returned an error or is unreachable.
     #[error("[backup_store] {0}")]
     Store(#[from] object_store::Error),
-    /// There is no such backup.
+    /// The backup does not exist.
     #[error("[backup_missing] {0}")]
     Missing(String),
-    /// What lies there is not what was put there.
+    /// The backup is corrupt.
     #[error("[backup_damaged] {0}")]
     Damaged(String),
 }

@@ -1,4 +1,4 @@
-//! Backups in one place: put, listed, read, proven.
+//! Writes, lists, reads and verifies the backups in one object store location.
 
 use super::manifest::{BYTES_MAX, FORMAT, sha256};
 use super::{BackupError, ClusterManifest, Manifest, Part, cluster};
@@ -11,39 +11,39 @@ use raft_store::Proven;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Largest part.
+/// Maximum size of a part, in bytes.
 const PART: usize = 8 << 20;
-/// Largest image that is read back.
+/// Maximum size of a backup that is read back, in bytes.
 const IMAGE_MAX: u64 = 4 << 30;
 const MANIFEST: &str = "manifest.json";
 /// The directory of the cluster manifests.
 const CLUSTER: &str = "cluster";
 
-/// What lies in one folder of a backup.
+/// One backup directory found by `list`.
 #[derive(Clone, Debug)]
 pub(crate) struct Listed {
-    /// Its shard's folder and its own.
+    /// The path below the location: shard directory, then backup directory.
     pub(crate) name: String,
-    /// None: it was not finished. An error: it can't be believed, and says why.
+    /// `None` if the backup is unfinished. `Err` with the reason if the manifest is corrupt.
     pub(crate) manifest: Option<Result<Manifest, String>>,
 }
 
-/// One place for backups.
+/// A backup location: an object store and a path prefix.
 pub(crate) struct Store {
     store: Arc<dyn ObjectStore>,
     prefix: Path,
-    /// Largest part that is put.
+    /// Maximum size of a part that is written. Tests lower it.
     pub(super) part: usize,
 }
 
 impl Store {
-    /// By URL, as `objects::open` reads it.
+    /// Opens the location at `url`. See `objects::open` for the syntax.
     pub(crate) fn open(url: &str) -> Result<Store, BackupError> {
         let (store, prefix) = objects::open(url)?;
         Ok(Store::of(store, prefix))
     }
 
-    /// Whether a URL names a place, as far as that can be known without making one.
+    /// Validates `url` without creating anything.
     pub(crate) fn could_open(url: &str) -> Result<(), BackupError> {
         Ok(objects::could_open(url)?)
     }
@@ -60,7 +60,7 @@ impl Store {
         name.split('/').fold(self.prefix.clone(), |path, part| path.join(part))
     }
 
-    /// Puts an image: parts first, the manifest last. Its name.
+    /// Writes the parts of a backup and then its manifest. Returns the backup's name and the manifest.
     pub(crate) async fn put(
         &self,
         shard: u32,
@@ -134,7 +134,7 @@ impl Store {
         Ok(Some(manifest))
     }
 
-    /// What lies here, oldest first in each shard.
+    /// Lists the backups, including unfinished ones, oldest first within each shard.
     pub(crate) async fn list(&self, shard: Option<u32>) -> Result<Vec<Listed>, BackupError> {
         let within = match shard {
             Some(shard) => self.folder(&format!("shard-{shard:04}")),
@@ -161,7 +161,7 @@ impl Store {
             }
             let manifest = match self.manifest(&name).await {
                 Ok(manifest) => Some(Ok(manifest)),
-                // The store's own rule for age came between.
+                // Deleted since the listing, for example by a lifecycle rule.
                 Err(BackupError::Missing(_)) => None,
                 Err(error @ BackupError::Damaged(_)) => Some(Err(error.to_string())),
                 Err(error) => return Err(error),
@@ -171,7 +171,7 @@ impl Store {
         Ok(listed)
     }
 
-    /// One backup's manifest, if it can be believed and is of the place where it lies.
+    /// Reads and validates a manifest, and checks that it belongs to the directory `name`.
     pub(crate) async fn manifest(&self, name: &str) -> Result<Manifest, BackupError> {
         let bytes = self.bytes(&self.folder(name).join(MANIFEST), BYTES_MAX as u64).await?;
         let in_name = |error| match error {
@@ -203,7 +203,7 @@ impl Store {
         Ok(got.bytes().await?)
     }
 
-    /// Reads a backup whole and recomputes it.
+    /// Reads a whole backup, verifies its checksums, and checks the recomputed state against the manifest.
     pub(crate) async fn read(&self, name: &str) -> Result<(Manifest, Proven, Bytes), BackupError> {
         let manifest = self.manifest(name).await?;
         let damaged = |what: String| BackupError::Damaged(format!("{name}: {what}"));

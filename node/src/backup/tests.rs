@@ -1,5 +1,5 @@
-//! A real image in a real folder, and everything that can happen to it there: every object cut, changed, swapped, gone, or
-//! never put. Whatever it is, it is told; nothing damaged is ever read as sound.
+//! Tests with a real backup in a temporary directory. Every truncated, modified, swapped, deleted or unwritten object
+//! must be detected.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::semicolon_if_nothing_returned)]
 
@@ -23,7 +23,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 const SHARD: ShardId = ShardId(1);
-/// Of a part: small, so that there are several.
+/// A small part size, so that the backup has several parts.
 const PART: usize = 512;
 
 fn id(text: &str) -> Id {
@@ -50,7 +50,7 @@ async fn say(host: &Host, who: &str, key: &str, action: Action) {
     }
 }
 
-/// The image of a shard with one auction and some bids on it.
+/// A backup of a shard with one auction and twelve bids.
 async fn image() -> (Proven, Bytes) {
     let dir = tempfile::tempdir().unwrap();
     let founder = Node {
@@ -108,7 +108,7 @@ async fn image() -> (Proven, Bytes) {
     image
 }
 
-/// A store in a folder, with one backup in it.
+/// A store in a temporary directory that holds one backup.
 struct Shelf {
     dir: tempfile::TempDir,
     store: Store,
@@ -178,7 +178,7 @@ async fn what_was_put_comes_back_and_nothing_else_does() {
         check("nothing of it", &|file| change(file, Vec::clear)).await;
         check("a byte more", &|file| change(file, |bytes| bytes.push(b'x'))).await;
         for at in 0..8 {
-            // The lowest bit: no space becomes another space.
+            // Flip the lowest bit, which never turns JSON whitespace into other whitespace.
             let flip = |bytes: &mut Vec<u8>| {
                 let at = at * (bytes.len() - 1) / 7;
                 bytes[at] ^= 1;
@@ -201,14 +201,14 @@ async fn what_was_put_comes_back_and_nothing_else_does() {
 async fn a_state_that_was_changed_is_found_even_where_all_checksums_are_made_again() {
     let image = image().await;
     let whole = Store::open(&format!("file://{}", tempfile::tempdir().unwrap().path().display())).unwrap();
-    // A bid of `bob` becomes one of `eve`: same length, and every checksum is of what lies there.
+    // Change an idempotency key before the upload, so that all lengths and checksums match the tampered state.
     let mut body = image.1.to_vec();
     let at = body.windows(5).rposition(|w| w == b"bid-9").unwrap();
     body[at + 4] = b'8';
     let (name, _) = whole.put(1, 1, &image.0, &body.into(), 1).await.unwrap();
     let told = whole.read(&name).await.unwrap_err().to_string();
     assert!(told.contains("is not sound") || told.contains("and holds"), "{told}");
-    // And a manifest that speaks for another place isn't believed there.
+    // A backup that was moved to another shard's directory is rejected.
     let shelf = Shelf::with(&image).await;
     let other = shelf.name.replace("shard-0001", "shard-0002");
     std::fs::create_dir_all(shelf.dir.path().join("shard-0002")).unwrap();
@@ -217,7 +217,7 @@ async fn a_state_that_was_changed_is_found_even_where_all_checksums_are_made_aga
     assert!(told.contains("its manifest is of shard-0001"), "{told}");
 }
 
-/// Dies with its n-th put.
+/// An object store that simulates a crash of the writer: every put fails after `left` puts.
 #[derive(Debug)]
 struct Dying {
     inner: LocalFileSystem,

@@ -1,5 +1,5 @@
-//! Every setting, declared once: field, type, default, unit, doc. `Config`, its reader, `config doc` and
-//! `config default` all come from this table, so none of them can go stale.
+//! The table of all settings, each with its field, type, default, unit and description.
+//! `Config`, its parser, `config doc` and `config default` are generated from it, so they cannot diverge.
 
 use super::value::{Founders, IceServers, LogFormat, PaymentsProvider, Shape, Value};
 use super::{Fault, Source};
@@ -8,20 +8,20 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
-/// One row of the table, for the reference.
+/// The metadata of one setting.
 #[derive(Debug)]
 pub(crate) struct Key {
     /// Dotted name.
     pub(crate) name: &'static str,
-    /// What kind of value.
+    /// The type's name in the reference.
     pub(crate) kind: &'static str,
-    /// How a TOML file writes it.
+    /// The TOML type.
     pub(crate) shape: Shape,
     /// The default, as text.
     pub(crate) default: &'static str,
     /// Unit, or empty.
     pub(crate) unit: &'static str,
-    /// What it does.
+    /// The description.
     pub(crate) doc: &'static str,
 }
 
@@ -48,7 +48,7 @@ macro_rules! keys {
     };
 }
 
-/// Where each key's value stands.
+/// The origin of each key's value: file and line, variable, flag or default.
 pub(super) type Places = BTreeMap<&'static str, String>;
 
 fn one<T: Value>(

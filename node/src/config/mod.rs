@@ -1,10 +1,10 @@
-//! Settings: one table of keys, three places to set them, every fault told at once and before a port is bound.
+//! Node configuration, layered from a TOML file, environment variables and flags.
 //!
 //! ```text
-//!   file, RUSHROOM_*, --set  --Source-->  keys (one table)  -->  checks across keys  -->  Config | all faults
+//!   file, RUSHROOM_*, --set  --Source-->  keys (one table)  -->  cross-key rules  -->  Config | all errors
 //! ```
 //!
-//! A key that nobody declared is a fault too: a misspelt setting must not be a silent default.
+//! All errors are reported at once, before any port is bound. Unknown keys are errors, so typos are not ignored.
 
 mod address;
 mod keys;
@@ -25,14 +25,14 @@ use placement::{Node, NodeId};
 use std::fmt::Write as _;
 use value::Shape;
 
-/// One thing wrong with the settings.
+/// A configuration error or warning.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Fault {
-    /// The key.
+    /// The setting's dotted name.
     pub(crate) key: String,
-    /// Where it was set.
+    /// The origin of the value: file and line, variable or flag.
     pub(crate) place: String,
-    /// What is wrong, for the person who wrote it.
+    /// The message for the operator.
     pub(crate) what: String,
 }
 
@@ -42,7 +42,7 @@ impl std::fmt::Display for Fault {
     }
 }
 
-/// Reads all settings; the later source wins.
+/// Parses and validates the configuration. Later sources override earlier ones.
 pub(crate) fn read(sources: &[&dyn Source]) -> Result<Config, Vec<Fault>> {
     let mut faults: Vec<Fault> = sources.iter().flat_map(|s| s.faults()).collect();
     let config = Config::parse(sources, &mut faults);
@@ -56,12 +56,12 @@ pub(crate) fn read(sources: &[&dyn Source]) -> Result<Config, Vec<Fault>> {
 }
 
 impl Config {
-    /// This node as others are told of it.
+    /// This node's entry among the initial members: its zone, region and advertised addresses.
     pub(crate) fn own_row(&self) -> Option<Node> {
         self.founders().into_iter().find(|node| node.id.0 == self.node_id)
     }
 
-    /// The founding nodes; this one alone if none are listed.
+    /// The initial members of the cluster, or only this node if `cluster.founders` is empty.
     pub(crate) fn founders(&self) -> Vec<Node> {
         if !self.cluster_founders.0.is_empty() {
             return self.cluster_founders.0.clone();
@@ -86,7 +86,7 @@ impl Config {
     }
 }
 
-/// The settings as a file with each default and its meaning.
+/// The output of `config default`: a TOML file with every default and its description.
 pub(crate) fn default_file() -> String {
     let mut out =
         String::from("# Rushroom's settings with their defaults. Each can be set as RUSHROOM_SECTION_KEY too.\n");
@@ -112,7 +112,7 @@ pub(crate) fn default_file() -> String {
     out
 }
 
-/// The settings as a table in Markdown.
+/// The output of `config doc`: a Markdown table of all settings.
 pub(crate) fn doc() -> String {
     let mut out = String::from("| setting | variable | kind | default | meaning |\n|---|---|---|---|---|\n");
     for key in KEYS {
@@ -136,7 +136,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used)]
     use super::*;
 
-    /// What is wrong with these settings, each as `key (place)`.
+    /// The errors that these three sources produce.
     fn faults(toml: &str, vars: &[(&str, &str)], sets: &[&str]) -> Vec<Fault> {
         let file = TomlFile::parse("file", toml);
         let vars = vars.iter().map(|(name, value)| (name.to_string(), value.to_string()));
@@ -196,7 +196,7 @@ mod tests {
         );
         check("", &["telemetry.format=xml"], &["telemetry.format (--set)"]);
         check("", &["limits.reads_per_s=0"], &["limits.reads_per_s (--set)"]);
-        // A file that is no TOML hides neither flags nor variables.
+        // A TOML syntax error does not hide errors in flags or variables.
         check_all(
             "[node\nid = 3",
             &[("RUSHROOM_NODE_ID", "three")],
@@ -220,7 +220,7 @@ mod tests {
                 "clock.beat_ms (clock.beat_ms: file:4, clock.hold_ms: default)",
             ],
         );
-        // What only follows from it is not told: nobody knows what hold_ms was meant to be.
+        // Rules that depend on the unparsable `hold_ms` are skipped.
         check(
             "[clock]\nhold_ms = 'long'\nbeat_ms = 300",
             &[],
@@ -304,7 +304,7 @@ mod tests {
             ("RUSHROOM_NODE_ID", &[]),
             ("RUSHROOM_NOED_ID", &["RUSHROOM_NOED_ID (environment)"]),
             ("RUSHROOM_NODE_NUMBER", &["RUSHROOM_NODE_NUMBER (environment)"]),
-            // Of the tools around us, and of others.
+            // Variables of other tools are ignored.
             ("RUSHROOM_BIN", &[]),
             ("RUSHROOM_NETNS", &[]),
             ("RUSHROOM_TEST_OTLP_GRPC", &[]),

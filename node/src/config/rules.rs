@@ -1,7 +1,7 @@
-//! What no key can know alone: rules over the settings together, as one table.
+//! Validation rules on the parsed configuration: value ranges and constraints between keys.
 //!
-//! A rule is told only when every key that it looks at could be read: what follows from a typo is noise beside the typo.
-//! Its place names each of those keys with where it stands, since any of them may be the one to mend.
+//! A rule is skipped if one of its keys failed to parse, to avoid follow-on errors. A violation lists the origin of
+//! each key involved, because any of them may be the one to fix.
 
 use super::{Config, Fault};
 use crate::objects;
@@ -10,12 +10,12 @@ use std::collections::BTreeSet;
 /// The most auction shards that a cluster can have.
 pub(crate) const SHARDS_MAX: u32 = 4096;
 
-/// The accounts that a list names.
+/// Parses a comma-separated list of account ids. Returns `None` if one is invalid.
 pub(crate) fn operators(list: &str) -> Option<Vec<auction::Id>> {
     listed(list).map(auction::Id::parse).collect()
 }
 
-/// What stands between commas.
+/// The trimmed, non-empty items of a comma-separated list.
 pub(crate) fn listed(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|part| !part.is_empty())
 }
@@ -26,7 +26,7 @@ fn is_base_url(url: &str) -> bool {
     host.is_some_and(|host| !host.is_empty() && plain(host))
 }
 
-/// Nobody reads along.
+/// Whether the URL is safe from eavesdropping: HTTPS, or HTTP on loopback.
 fn is_safe(url: &str) -> bool {
     let loopback = ["http://127.0.0.1", "http://[::1]", "http://localhost"];
     let begins = |start: &&str| {
@@ -36,17 +36,16 @@ fn is_safe(url: &str) -> bool {
     url.starts_with("https://") || loopback.iter().any(begins)
 }
 
-/// One rule.
+/// One validation rule.
 struct Rule {
-    /// The keys that it looks at; the first is the one that is named.
+    /// The keys that the rule reads. The error is reported under the first.
     keys: &'static [&'static str],
-    /// What must be so.
+    /// The condition that a valid configuration meets.
     holds: fn(&Config) -> bool,
-    /// What is told otherwise.
+    /// The error message.
     what: &'static str,
 }
 
-/// All of them.
 const RULES: &[Rule] = &[
     Rule {
         keys: &["node.id"],
@@ -252,7 +251,7 @@ fn is_seed(text: &str) -> bool {
     hex::decode(text).is_ok_and(|bytes| bytes.len() == 32)
 }
 
-/// Adds what the settings break together.
+/// Appends an error to `faults` for each violated rule.
 pub(super) fn check(config: &Config, faults: &mut Vec<Fault>) {
     let unread: BTreeSet<String> = faults.iter().map(|f| f.key.clone()).collect();
     for rule in RULES.iter().filter(|r| !(r.holds)(config)) {

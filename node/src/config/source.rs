@@ -1,28 +1,27 @@
-//! Where settings come from: a file, the environment, flags. Read through one trait, so that every mistake a person
-//! can make in them is a unit test.
+//! Configuration sources: a TOML file, environment variables and `--set` flags, behind one trait for unit testing.
 //!
-//! The later source wins: defaults, then the file, then `RUSHROOM_*`, then `--set`. A source gives text and where exactly
-//! it stands (file and line, variable, flag); what the text means is `keys`' business. Only a TOML file says of what kind
-//! a value is, and is held to it: `zone = 3` is no text, and `"8080"` is no number.
+//! Later sources override earlier ones: defaults, the file, `RUSHROOM_*`, then `--set`. A source yields raw text and
+//! its origin (file and line, variable or flag), and `keys` parses the text. Only TOML values are typed, and the type
+//! is enforced: `zone = 3` is not a string, and `"8080"` is not a number.
 
 use super::value::{Shape, Value};
 use super::{Fault, KEYS};
 use std::collections::BTreeMap;
 use toml::de::{DeTable, DeValue};
 
-/// One setting as someone wrote it.
+/// The unparsed value of one setting.
 #[derive(Clone, Debug)]
 pub(crate) struct Setting {
-    /// The value.
+    /// The value as text.
     pub(super) text: String,
-    /// Where it stands.
+    /// The origin: file and line, variable or flag.
     pub(super) place: String,
-    /// Of what kind it was written as, where the source tells.
+    /// The TOML type, or `None` for an untyped source.
     shape: Option<Shape>,
 }
 
 impl Setting {
-    /// Text of any kind.
+    /// An untyped value.
     fn plain(text: &str, place: String) -> Setting {
         Setting {
             text: text.to_string(),
@@ -31,7 +30,7 @@ impl Setting {
         }
     }
 
-    /// What it means for a key of this type.
+    /// Checks the TOML type, if there is one, and parses the value.
     pub(super) fn read<T: Value>(&self) -> Result<T, String> {
         match self.shape {
             Some(shape) if shape != T::SHAPE => Err(format!("must be {}, but is {}", T::SHAPE.words(), shape.words())),
@@ -40,15 +39,15 @@ impl Setting {
     }
 }
 
-/// A place where settings are written down.
+/// A source of settings.
 pub(crate) trait Source {
-    /// What is set for a key, by its dotted name.
+    /// Looks up a key by its dotted name.
     fn get(&self, key: &str) -> Option<Setting>;
-    /// What is wrong with the source itself, and every name in it that no key has.
+    /// Syntax errors and unknown keys in this source.
     fn faults(&self) -> Vec<Fault>;
 }
 
-/// What is wrong about a name that no key has, and the key that was probably meant.
+/// The error for an unknown key, with a suggestion if a known key is similar.
 fn unknown(key: &str, place: &str) -> Fault {
     let near = KEYS.iter().map(|k| (distance(k.name, key), k.name)).min();
     let hint = near
@@ -65,10 +64,10 @@ fn is_key(name: &str) -> bool {
     KEYS.iter().any(|k| k.name == name)
 }
 
-/// A name this near to another is a slip of the finger.
+/// Maximum edit distance at which a name counts as a typo of a known key.
 const TYPOS: usize = 2;
 
-/// Letters to add, drop or change to make one name of the other.
+/// Levenshtein distance.
 fn distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();
@@ -83,7 +82,7 @@ fn distance(a: &str, b: &str) -> usize {
     row[b.len()]
 }
 
-/// A TOML file: tables nest, arrays of text become lines.
+/// A TOML file, flattened to dotted keys. An array of strings becomes one string with a line per element.
 #[derive(Debug)]
 pub(crate) struct TomlFile {
     values: BTreeMap<String, Setting>,
@@ -91,7 +90,7 @@ pub(crate) struct TomlFile {
 }
 
 impl TomlFile {
-    /// Reads `text`; `name` is for messages. A file that can't be read as TOML sets nothing and has a fault.
+    /// Parses `text`, using `name` in error messages. A file with a syntax error sets no values.
     pub(crate) fn parse(name: &str, text: &str) -> TomlFile {
         let mut file = TomlFile {
             values: BTreeMap::new(),
@@ -155,12 +154,12 @@ impl TomlFile {
     }
 }
 
-/// A TOML integer in decimal; what isn't one stays as it is, and is refused as such.
+/// Converts a TOML integer to decimal. Invalid text is returned unchanged, and the key's parser rejects it.
 fn decimal(text: &str, radix: u32) -> String {
     i128::from_str_radix(text, radix).map_or_else(|_| text.to_string(), |n| n.to_string())
 }
 
-/// Names a place in a file.
+/// Maps byte offsets to `file:line`.
 struct Lines<'a> {
     name: &'a str,
     text: &'a str,
@@ -188,19 +187,19 @@ pub(crate) struct Environment(BTreeMap<String, String>);
 /// Read by `rushroom admin`. They look like keys of the `admin` section, and may share an environment with a node.
 const ADMIN_CLI_VARIABLES: [&str; 3] = ["RUSHROOM_ADMIN_CA", "RUSHROOM_ADMIN_CERT", "RUSHROOM_ADMIN_KEY"];
 
-/// The variable that sets a key.
+/// The name of the environment variable for `key`.
 pub(crate) fn variable(key: &str) -> String {
     format!("RUSHROOM_{}", key.replace('.', "_").to_uppercase())
 }
 
 impl Environment {
-    /// This process's own.
+    /// The environment of this process.
     pub(crate) fn own() -> Environment {
         let text = |s: std::ffi::OsString| s.to_string_lossy().into_owned();
         Environment::of(std::env::vars_os().map(|(name, value)| (text(name), text(value))))
     }
 
-    /// Of these variables.
+    /// Keeps the `RUSHROOM_*` variables among `vars`, except those of the admin CLI.
     pub(crate) fn of(vars: impl IntoIterator<Item = (String, String)>) -> Environment {
         Environment(
             vars.into_iter()
@@ -216,8 +215,8 @@ impl Source for Environment {
         self.0.get(&name).map(|text| Setting::plain(text, name))
     }
 
-    /// The prefix is shared with the tools around us (`RUSHROOM_BIN`, `RUSHROOM_NETNS`), so that a variable is one of ours
-    /// when it names one of our sections, or is a slip of the finger away from one of our keys.
+    /// Other tools share the prefix (`RUSHROOM_BIN`, `RUSHROOM_NETNS`). An unknown variable is therefore an error only
+    /// if it names a configuration section or looks like a typo of a key.
     fn faults(&self) -> Vec<Fault> {
         let known: Vec<String> = KEYS.iter().map(|k| variable(k.name)).collect();
         let section = |name: &str| {
@@ -249,7 +248,7 @@ impl Source for Environment {
     }
 }
 
-/// `--set key=value` flags; the later of two wins.
+/// `--set key=value` flags. The last one for a key wins.
 #[derive(Debug, Default)]
 pub(crate) struct Flags {
     values: BTreeMap<String, String>,
@@ -257,7 +256,7 @@ pub(crate) struct Flags {
 }
 
 impl Flags {
-    /// From `key=value` texts.
+    /// Parses `key=value` arguments.
     pub(crate) fn parse(pairs: &[String]) -> Flags {
         let mut flags = Flags::default();
         for pair in pairs {
@@ -279,7 +278,7 @@ impl Flags {
     }
 }
 
-/// The key that somebody meant who forgot the `=`. Not what follows it: that may be a secret.
+/// The key at the start of an argument that lacks `=`. The rest is never printed, because it may be a secret.
 fn named(pair: &str) -> &str {
     let keys = KEYS.iter().map(|key| key.name);
     let meant = keys.filter(|key| pair.trim_start().starts_with(key));

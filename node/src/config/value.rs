@@ -1,22 +1,22 @@
-//! What the text of a setting may mean: one small parser per kind of value.
+//! Parsers for the value types of settings.
 
 use placement::{Node, NodeId};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
-/// How a value is written in TOML.
+/// The TOML type of a value: string, integer, boolean or array of strings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Shape {
     Text,
     Whole,
     Truth,
     List,
-    /// Floats, dates, arrays of anything but text: no setting is written so.
+    /// Floats, dates and arrays of non-strings, which no setting accepts.
     Other,
 }
 
 impl Shape {
-    /// For people.
+    /// The type's name in error messages.
     pub(super) fn words(self) -> &'static str {
         match self {
             Shape::Text => "a text in quotes",
@@ -28,13 +28,13 @@ impl Shape {
     }
 }
 
-/// A kind of value that a setting can have.
+/// A type that a setting can have.
 pub(crate) trait Value: Sized {
-    /// Its name in the reference.
+    /// The type's name in the configuration reference.
     const KIND: &'static str;
-    /// How a TOML file writes it.
+    /// The TOML type that a file must use.
     const SHAPE: Shape = Shape::Text;
-    /// The value that `text` spells, or what is wrong with it (without naming the key).
+    /// Parses `text`. The error message omits the key, which the caller adds.
     fn parse(text: &str) -> Result<Self, String>;
 }
 
@@ -121,12 +121,12 @@ impl Value for router::Proxies {
     }
 }
 
-/// STUN and TURN servers, as browsers name them (RFC 7064, RFC 7065).
+/// STUN and TURN server URIs for browsers (RFC 7064, RFC 7065).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct IceServers(pub(crate) Vec<String>);
 
 impl IceServers {
-    /// One of them wants a password.
+    /// Whether the list has a TURN server, which needs credentials.
     pub(crate) fn has_relays(&self) -> bool {
         self.0.iter().any(|url| url.starts_with("turn"))
     }
@@ -136,7 +136,7 @@ impl Value for IceServers {
     const KIND: &'static str = "list of stun:, turn: or turns: URLs";
     const SHAPE: Shape = Shape::List;
     fn parse(text: &str) -> Result<IceServers, String> {
-        // They stand in a header between angle brackets.
+        // Restrict the characters, because the URIs go between angle brackets in a `Link` header.
         let plain = |c: char| c.is_ascii_alphanumeric() || "-._~:[]?=".contains(c);
         let good = |url: &str| {
             let place = url
@@ -156,12 +156,12 @@ impl Value for IceServers {
     }
 }
 
-/// How log lines are written.
+/// The format of log lines.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LogFormat {
-    /// For a person.
+    /// Human-readable text.
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
@@ -176,12 +176,12 @@ impl Value for LogFormat {
     }
 }
 
-/// Who keeps buyers' money.
+/// The provider that holds buyers' payments in escrow.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum PaymentsProvider {
-    /// Nobody: buyer and seller see to it.
+    /// No provider: the buyer pays the seller directly.
     Direct,
-    /// Nobody, who says yes.
+    /// Approves payments without moving money, for demos and tests.
     Fake,
 }
 
@@ -196,7 +196,7 @@ impl Value for PaymentsProvider {
     }
 }
 
-/// The nodes that found a cluster, one a line.
+/// The initial members that bootstrap a cluster, one per line.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Founders(pub(crate) Vec<Node>);
 
@@ -217,7 +217,7 @@ impl Value for Founders {
     }
 }
 
-/// One node, as a line of the founders' list.
+/// Parses a node description in the syntax of a `cluster.founders` entry.
 pub(crate) fn node_line(line: &str) -> Result<Node, String> {
     founder(line)
 }

@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 /// A random 32-byte secret has about 30 distinct bytes, and practically never fewer than this.
 const SECRET_DISTINCT_BYTES_MIN: usize = 16;
 
-/// A key, and what is wrong with it.
+/// A key and its warning message.
 type Warning = (&'static str, String);
 
 impl Config {

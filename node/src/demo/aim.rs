@@ -1,15 +1,14 @@
-//! Whom the smoke script kills: the leader of the hottest auction, decided when the kill comes, on the way of a second
-//! viewer's video.
+//! Picks the node that the smoke script kills: the leader of the busiest auction, which also serves a second viewer.
 //!
 //! ```text
-//!   look:   auctions by bids; the first whose leader is not the viewer's node      (leaderships may have moved)
-//!   heat:   a crowd for it, if it has none yet                                     (so it *is* the hottest)
-//!   video:  a second viewer at that leader, until pictures come                    (so the kill cuts a stream)
-//!   again:  does it lead still? if not, from the start
+//!   1. pick:     the auction with the most bids that the first viewer's node does not lead
+//!   2. load:     add bidders if it has few                   (so that it stays the busiest)
+//!   3. watch:    connect a second viewer to its leader       (so that the kill cuts a stream)
+//!   4. recheck:  start over if leadership has moved
 //! ```
 //!
-//! Why not decide when the auctions are made: twelve seconds later leadership may have moved, to the very node at which
-//! the viewer of the other region watches; killing that one would show nothing about this viewer's pictures.
+//! The choice is made just before the kill. During the twelve seconds of bidding, leadership may move to the first
+//! viewer's node, and killing that node would not show that video in the other region keeps playing.
 
 use super::cluster::{NODES, SHARDS};
 use super::crowd::Door;
@@ -20,24 +19,24 @@ use client::Dice;
 use client::wire::Cluster;
 use std::time::Duration;
 
-/// Looks for a leader that stands still; each takes about a second.
+/// Attempts to find a stable leader. Each takes about a second.
 const LOOKS_MAX: usize = 10;
-/// Between two looks when nobody can be killed right now.
+/// Retry delay while no node qualifies.
 const LOOK: Duration = Duration::from_millis(200);
-/// The auction must have so much left, or it closes before the kill has shown anything.
+/// Minimum remaining time of the auction, so that it does not close before the failover is observed.
 const LEFT_MS_MIN: u64 = 10_000;
 
-/// What will be killed, and who will notice.
+/// The kill target.
 pub(super) struct Aim {
-    /// The hottest auction that the viewer's node doesn't lead.
+    /// The busiest auction that the first viewer's node does not lead.
     pub(super) auction: String,
-    /// The place of its leader.
+    /// The node index of its leader.
     pub(super) place: usize,
-    /// A viewer whose video comes from there.
+    /// The second viewer, which receives its video from that node.
     pub(super) second: Frames,
 }
 
-/// Finds the victim, and waits until a second viewer's pictures come from it.
+/// Picks the kill target and waits until a second viewer receives frames from it.
 pub(super) async fn take(
     door: &Door,
     ids: &[String],
@@ -65,7 +64,7 @@ pub(super) async fn take(
     bail!("after {LOOKS_MAX} looks no live auction has a leader outside the viewer's node that stays")
 }
 
-/// The live auction with most bids among those that another node than the viewer's leads, and that leader's place.
+/// The live auction with the most bids that the viewer's node does not lead, and its leader's node index.
 async fn hottest_elsewhere(door: &Door, ids: &[String]) -> Result<Option<(String, usize)>> {
     let mut live = Vec::new();
     for id in ids {
@@ -86,7 +85,7 @@ async fn hottest_elsewhere(door: &Door, ids: &[String]) -> Result<Option<(String
         .map(|(_, id, place)| (id.clone(), place)))
 }
 
-/// The place of the node that leads an auction's shard, as the viewer's node knows (it is never the one that is killed).
+/// The node index of the auction's shard leader. Asks the viewer's node, which is never killed.
 pub(super) async fn leader_of(door: &Door, auction: &str) -> Result<Option<usize>> {
     Ok(leader_in(&cluster(door).await?, auction))
 }

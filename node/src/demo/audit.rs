@@ -1,4 +1,4 @@
-//! After the run: what the replicas' logs say, held against what bidders were told and viewers saw.
+//! Post-run checker: compares each replica's event log with the acknowledged bids and with what viewers saw.
 
 use super::contender::{Accepted, Books};
 use super::crowd::Door;
@@ -10,12 +10,12 @@ use client::bots::WatcherReport;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A replica that was down catches up within this.
+/// Timeout for a restarted replica to catch up.
 const CATCH_UP: Duration = Duration::from_secs(15);
-/// Between two looks at a replica that lags.
+/// Poll interval while a replica lags.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// Checks every auction on every replica; broken promises go into the report, with a line each in the log.
+/// Checks every auction on every replica, and records violations in `report`.
 pub(super) async fn check(
     report: &mut Report,
     door: &Door,
@@ -74,7 +74,7 @@ fn complain(holds: &mut bool, auction: &str, place: usize, why: &str) {
     tracing::error!(auction, place, why, "a promise is broken");
 }
 
-/// A replica's export, once its auction has closed there too.
+/// Fetches one replica's export. Waits up to `CATCH_UP` for it to include the close.
 async fn closed_export(door: &Door, id: &str, place: usize) -> Result<Export> {
     let until = tokio::time::Instant::now() + CATCH_UP;
     let api = door.api().pinned(place);
@@ -92,7 +92,7 @@ async fn closed_export(door: &Door, id: &str, place: usize) -> Result<Export> {
     }
 }
 
-/// The log holds the bid as it was acknowledged.
+/// Whether the log contains the bid exactly as it was acknowledged.
 fn holds(events: &[Line], bid: &Accepted) -> bool {
     let at = usize::try_from(bid.verdict.seq)
         .ok()
@@ -106,7 +106,7 @@ fn holds(events: &[Line], bid: &Accepted) -> bool {
     })
 }
 
-/// Bids that are in the log more than once.
+/// The bids that appear more than once, as (bidder, bid id).
 fn repeated(events: &[Line]) -> Vec<(String, String)> {
     let mut seen = BTreeMap::new();
     for event in events.iter().filter(|e| e.ty == "bid") {
@@ -120,7 +120,7 @@ fn repeated(events: &[Line]) -> Vec<(String, String)> {
         .collect()
 }
 
-/// One close, at the end, to the last bidder.
+/// Checks that there is exactly one close, that it is the last event, and that the last bidder won.
 fn winner(events: &[Line]) -> Result<(), String> {
     let closes = events.iter().filter(|e| e.ty == "close").count();
     let Some(close) = events.last().filter(|e| e.ty == "close" && closes == 1) else {
@@ -140,7 +140,7 @@ fn winner(events: &[Line]) -> Result<(), String> {
     }
 }
 
-/// A viewer saw the same close, by the same hash, and no event twice or missing.
+/// Whether the viewer saw a close with the same hash, and no gaps or duplicates.
 fn as_shown(events: &[Line], watched: &WatcherReport) -> bool {
     let close = events.last();
     let same = watched

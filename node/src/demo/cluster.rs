@@ -1,7 +1,7 @@
-//! Three real `rushroom node` processes on loopback, in two regions: started, watched, killed, restarted.
+//! Launches and supervises three `rushroom node` processes on loopback, in two regions.
 //!
-//! Each child gets a settings file in its folder and a log beside it. Children die with this process, however it ends:
-//! they ask the kernel for it themselves (`--die-with`), since a parent that is killed can't tidy up.
+//! Each child has a directory with its configuration and log. A parent that is killed cannot clean up, so each child
+//! asks the kernel to kill it when the parent exits (`--die-with`).
 
 use super::ports::{self, Ports};
 use crate::tls::{Identity, issue};
@@ -13,28 +13,28 @@ use std::process::Stdio;
 use std::time::Duration;
 use tokio::process::{Child, Command};
 
-/// (id, zone, region) of the nodes of a demo.
+/// The (id, zone, region) of each node. A node's `place` is its index in this array.
 pub(super) const NODES: [(u64, &str, &str); 3] = [(1, "a", "seoul"), (2, "b", "seoul"), (3, "c", "tokyo")];
-/// How long a demo's certificates are good for.
+/// Validity period of the demo's certificates.
 const LASTS: time::Duration = time::Duration::days(365);
-/// Shards of a demo.
+/// Number of auction shards.
 pub(super) const SHARDS: u32 = 16;
-/// Longest wait for a node to be ready.
+/// Timeout for the nodes to become ready.
 const READY: Duration = Duration::from_secs(30);
-/// Lines of a node's log that an error shows.
+/// Number of log lines included in a startup error.
 const LAST_WORDS: usize = 12;
-/// Between two looks at a node that starts.
+/// Readiness poll interval.
 const LOOK: Duration = Duration::from_millis(50);
-/// Longest wait for a child that drains.
+/// Timeout for a child's graceful shutdown.
 const DRAIN: Duration = Duration::from_secs(8);
 
-/// One node of the demo.
+/// One node process of the demo.
 pub(super) struct Node {
-    /// Its id.
+    /// The node id.
     pub(super) id: u64,
-    /// Its region.
+    /// The media region.
     pub(super) region: &'static str,
-    /// Its ports.
+    /// The ports that it listens on.
     pub(super) ports: Ports,
     dir: PathBuf,
     child: Option<Child>,
@@ -46,12 +46,12 @@ impl Node {
         format!("http://127.0.0.1:{}", self.ports.http)
     }
 
-    /// Where its log lies.
+    /// The path of the node's log file.
     pub(super) fn log(&self) -> PathBuf {
         self.dir.join("node.log")
     }
 
-    /// The end of its log: the folder may be gone when someone reads the error.
+    /// The tail of the log. Errors quote it, because a temporary directory is deleted on exit.
     fn last_words(&self) -> String {
         let text = std::fs::read_to_string(self.log()).unwrap_or_default();
         let lines: Vec<_> = text.lines().collect();
@@ -65,9 +65,9 @@ impl Node {
 
 /// The processes of a demo.
 pub(super) struct Cluster {
-    /// The nodes, by place.
+    /// The nodes, in the order of `NODES`.
     pub(super) nodes: Vec<Node>,
-    /// Certificates, if nodes talk TLS.
+    /// The certificate directory, if TLS is enabled.
     papers: Option<PathBuf>,
     exe: PathBuf,
     http: reqwest::Client,
@@ -75,7 +75,7 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// Writes the settings of all nodes; starts nothing.
+    /// Writes each node's configuration, without starting any process.
     pub(super) fn prepare(dir: &Path, base: Option<u16>, ports_file: Option<PathBuf>, plain: bool) -> Result<Cluster> {
         std::fs::create_dir_all(dir).with_context(|| format!("making {}", dir.display()))?;
         let ports = ports::settle(dir, NODES.len() as u16, base)?;
@@ -109,7 +109,7 @@ impl Cluster {
         })
     }
 
-    /// The folder of the cluster's certificates.
+    /// The certificate directory, if TLS is enabled.
     pub(super) fn papers(&self) -> Option<&Path> {
         self.papers.as_deref()
     }
@@ -144,7 +144,7 @@ impl Cluster {
             .stdin(Stdio::null())
             .stdout(Stdio::from(log.try_clone()?))
             .stderr(Stdio::from(log))
-            // Ctrl-C in a terminal goes to the whole group; children are drained in order by us instead.
+            // Use a separate process group, so that Ctrl-C reaches only the parent, which drains the children.
             .process_group(0)
             .kill_on_drop(true)
             .spawn()
@@ -179,7 +179,7 @@ impl Cluster {
         self.tell_ports()
     }
 
-    /// Kills a node as `kill -9` does, and waits until it is gone.
+    /// Sends SIGKILL to a node and waits for it to exit.
     pub(super) async fn kill(&mut self, place: usize) -> Result<()> {
         if let Some(mut child) = self.nodes[place].child.take() {
             child
@@ -190,7 +190,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// A node that ended by itself since the last look, if any.
+    /// Reaps a node that exited on its own, and returns its index and exit status.
     pub(super) fn ended(&mut self) -> Option<(usize, std::process::ExitStatus)> {
         for (place, node) in self.nodes.iter_mut().enumerate() {
             if let Some(Ok(Some(status))) = node.child.as_mut().map(Child::try_wait) {
@@ -201,7 +201,7 @@ impl Cluster {
         None
     }
 
-    /// Lines of all nodes' logs that tell of a panic; each is shown.
+    /// Logs and counts the panics in all nodes' logs.
     pub(super) fn panics(&self) -> Result<u64> {
         let mut panics = 0;
         for node in &self.nodes {
@@ -214,14 +214,14 @@ impl Cluster {
         Ok(panics)
     }
 
-    /// Asks all nodes to drain, waits, and kills who doesn't end in time.
+    /// Sends SIGTERM to all nodes, and kills each one that does not exit within `DRAIN`.
     pub(super) async fn stop(&mut self) {
         for node in &self.nodes {
             let pid = node
                 .pid()
                 .and_then(|pid| rustix::process::Pid::from_raw(pid.cast_signed()));
             if let Some(pid) = pid {
-                // A child that has just ended is what we want.
+                // An error means that the child has already exited.
                 let _ = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
             }
         }
@@ -233,7 +233,7 @@ impl Cluster {
         }
     }
 
-    /// Base URLs, by place.
+    /// The nodes' base URLs, in the order of `NODES`.
     pub(super) fn urls(&self) -> Vec<String> {
         self.nodes.iter().map(Node::http).collect()
     }
@@ -248,7 +248,7 @@ impl Cluster {
                 json!({"id": n.id, "http": n.http(), "grpc": grpc, "pid": n.pid(), "region": n.region, "log": n.log()})
             })
             .collect();
-        // Whoever waits for the file must never read half of it.
+        // Write and rename, so that a reader never sees a partial file.
         let fresh = path.with_extension("new");
         std::fs::write(&fresh, json!({"nodes": nodes}).to_string())?;
         std::fs::rename(&fresh, path).with_context(|| format!("writing {}", path.display()))
@@ -269,7 +269,7 @@ fn private(path: &Path, text: &str) -> Result<()> {
         .with_context(|| format!("writing {}", path.display()))
 }
 
-/// The cluster's token secret, kept in the folder so that tokens outlive a restart of the demo.
+/// Loads or creates the token secret. It is stored in `dir`, so that tokens survive a restart of the demo.
 fn secret(dir: &Path) -> Result<String> {
     std::fs::create_dir_all(dir).with_context(|| format!("making {}", dir.display()))?;
     let path = dir.join("secret");
@@ -281,7 +281,7 @@ fn secret(dir: &Path) -> Result<String> {
     Ok(text)
 }
 
-/// The demo's authority, made once, and fresh certificates of the nodes and of an operator.
+/// Creates the demo's CA if there is none, and issues fresh certificates for the nodes and an operator.
 fn papers(dir: &Path) -> Result<PathBuf> {
     if !dir.join("ca.crt").exists() {
         issue::authority(dir, LASTS)?;

@@ -1,5 +1,5 @@
-//! A bidder that keeps the books on the harness's clock: when each bid was sent, when its verdict came, what it said.
-//! A bid without a verdict stays open in them until `settle` has asked for it again, under the same id.
+//! A bot that bids and records a history: each bid's send time, response time and verdict, on the harness's clock.
+//! A bid without a verdict stays open until `settle` retries it with the same idempotency key.
 
 use super::crowd::{Door, Guest};
 use client::bots::Seen;
@@ -14,15 +14,15 @@ use tokio_util::sync::CancellationToken;
 pub(super) struct Accepted {
     /// The auction.
     pub(super) auction: String,
-    /// Who bid.
+    /// The bidder's user id.
     pub(super) user: String,
-    /// The bid's id.
+    /// The bid's idempotency key.
     pub(super) id: String,
-    /// Its amount.
+    /// The amount bid.
     pub(super) amount: u64,
-    /// Before it was sent.
+    /// Taken before the bid was sent.
     pub(super) sent: Instant,
-    /// After its verdict was read.
+    /// Taken after the verdict was read.
     pub(super) got: Instant,
     /// The verdict.
     pub(super) verdict: Verdict,
@@ -36,23 +36,23 @@ pub(super) struct Open {
     sent: Instant,
 }
 
-/// All that became of one contender's bids.
+/// The bid log of one bidder.
 #[derive(Debug, Default)]
 pub(super) struct Books {
     auction: String,
     user: String,
     token: String,
-    /// Accepted ones, in order.
+    /// Accepted bids, in order.
     pub(super) accepted: Vec<Accepted>,
-    /// Refused ones, by code.
+    /// Counts of rejected bids, by error code.
     pub(super) refused: BTreeMap<String, u64>,
-    /// Without a verdict so far.
+    /// Bids without a verdict so far.
     pub(super) open: Vec<Open>,
 }
 
 impl Books {
-    /// Asks for each open bid once more, by HTTP and with its first id, at every node until one answers. Only a verdict
-    /// settles it: what an edge refuses by itself says nothing about the bid that was sent before.
+    /// Retries each open bid over HTTP with its original idempotency key, trying nodes until one responds. Only a
+    /// verdict resolves a bid: a rejection by the edge says nothing about the earlier attempt.
     pub(super) async fn settle(&mut self, door: &Door) {
         let api = door.api().with_token(&self.token);
         for bid in std::mem::take(&mut self.open) {
@@ -82,20 +82,20 @@ impl Books {
     }
 }
 
-/// A contender and its habits.
+/// A bidder bot that records its bids.
 pub(super) struct Contender {
-    /// Who it is, with a socket.
+    /// The signed-in user and its WebSocket.
     pub(super) guest: Guest,
-    /// What it wants.
+    /// The auction to bid on.
     pub(super) auction: String,
-    /// Of its pauses and raises.
+    /// RNG seed for think times and raises.
     pub(super) seed: u64,
-    /// Pause between bids, ms, from and to.
+    /// Minimum and maximum think time between bids.
     pub(super) think_ms: (u64, u64),
 }
 
 impl Contender {
-    /// Bids until the auction closes or `stop`.
+    /// Bids until the auction closes or `stop` is cancelled.
     pub(super) async fn run(mut self, stop: CancellationToken) -> Books {
         let mut dice = Dice::new(self.seed);
         let mut seen = Seen::default();
@@ -151,7 +151,7 @@ impl Contender {
         }
     }
 
-    /// Follows the room for `time`; false: leave.
+    /// Processes room updates for `time`. Returns false if the bot must stop.
     async fn watch(&mut self, seen: &mut Seen, time: Duration, stop: &CancellationToken) -> bool {
         let until = tokio::time::Instant::now() + time;
         loop {

@@ -1,9 +1,9 @@
-//! People of the demo: guests signed in over the public API, each on an own socket at an own node.
+//! Creates the demo's clients: guest users that sign in over the public API and open a WebSocket to a chosen node.
 
 use anyhow::{Context as _, Result};
 use client::{Api, ApiOptions, Notices, Role, Session, Socket, SocketOptions};
 
-/// How to meet the cluster.
+/// A factory for clients of the demo cluster.
 #[derive(Clone)]
 pub(super) struct Door {
     api: Api,
@@ -11,18 +11,18 @@ pub(super) struct Door {
     seed: u64,
 }
 
-/// Someone signed in, with a socket.
+/// A signed-in guest with a WebSocket.
 pub(super) struct Guest {
-    /// Who.
+    /// The user and access token.
     pub(super) session: Session,
-    /// Their socket.
+    /// The WebSocket connection.
     pub(super) socket: Socket,
-    /// What it tells.
+    /// Notifications received on the socket.
     pub(super) notices: Notices,
 }
 
 impl Door {
-    /// To these nodes.
+    /// Creates a factory for the nodes at `urls`.
     pub(super) fn new(urls: Vec<String>, seed: u64) -> Result<Door> {
         let api = Api::new(ApiOptions {
             nodes: urls.clone(),
@@ -33,17 +33,17 @@ impl Door {
         Ok(Door { api, urls, seed })
     }
 
-    /// The API, as nobody.
+    /// The unauthenticated API client.
     pub(super) fn api(&self) -> &Api {
         &self.api
     }
 
-    /// Base URLs, by place.
+    /// The nodes' base URLs, by node index.
     pub(super) fn urls(&self) -> &[String] {
         &self.urls
     }
 
-    /// Signs someone in.
+    /// Signs in a new guest.
     pub(super) async fn sign_in(&self, name: &str, role: Role) -> Result<Session> {
         self.api
             .guest(name, role)
@@ -51,7 +51,7 @@ impl Door {
             .with_context(|| format!("signing {name} in"))
     }
 
-    /// Signs a bidder in and connects them to the node at `place` first.
+    /// Signs in a guest bidder and opens its WebSocket, starting with the node at index `place`.
     pub(super) async fn guest(&self, name: &str, place: usize, salt: u64) -> Result<Guest> {
         let session = self.sign_in(name, Role::Bidder).await?;
         let (socket, notices) = self.connect(Some(session.token.clone()), place, salt);
@@ -62,7 +62,7 @@ impl Door {
         })
     }
 
-    /// A socket, signed in or not.
+    /// Opens a WebSocket, which is anonymous if `token` is `None`.
     pub(super) fn connect(&self, token: Option<String>, place: usize, salt: u64) -> (Socket, Notices) {
         Socket::open(SocketOptions {
             nodes: self.urls.clone(),

@@ -1,12 +1,12 @@
-//! `rushroom demo`: a local cluster of three real node processes in two regions, and a show on it.
+//! `rushroom demo`: a local cluster of three node processes in two regions, with simulated auctions or a smoke test.
 //!
 //! ```text
-//!   demo --spawns--> node 1, 2 (seoul), 3 (tokyo)      restarted 10 s after one was stopped from the cluster page
+//!   demo --spawns--> node 1, 2 (seoul), 3 (tokyo)      a node stopped from the cluster page restarts after 10 s
 //!    '--public protocol--> show (auctions, seller's video, bots)   or   smoke (script, report)
 //! ```
 //!
-//! Everything lies in one folder: settings, logs and data of each node. A temporary one goes with the demo; a given one
-//! stays, and the next demo goes on with its auctions.
+//! One directory holds the configuration, logs and data of all nodes. A temporary directory is deleted on exit. One
+//! given with `--dir` is kept, and the next demo continues with its auctions.
 
 mod aim;
 mod audit;
@@ -29,9 +29,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// A node that was stopped from the cluster page is shown as down for so long.
+/// Delay before a stopped node is restarted, so that the cluster page shows it as down.
 const DOWN: Duration = Duration::from_secs(10);
-/// How often it is looked whether a node ended.
+/// Poll interval for nodes that have exited.
 const LOOK: Duration = Duration::from_millis(200);
 
 /// What can be asked of the demo.
@@ -78,7 +78,7 @@ enum Script {
     Smoke,
 }
 
-/// Runs the demo until it is done or told to stop.
+/// Runs the demo until it finishes or receives SIGINT or SIGTERM.
 pub(crate) async fn run(demo: Demo) -> Result<ExitCode> {
     let temporary = match demo.dir {
         Some(_) => None,
@@ -179,7 +179,7 @@ async fn show(demo: &Demo, cluster: &mut Cluster, door: Door) -> Result<ExitCode
     }
 }
 
-/// The cluster as a small table.
+/// The startup banner with the cluster's URLs.
 fn table(cluster: &Cluster) -> String {
     use std::fmt::Write as _;
     let mut out = String::from("\n  Rushroom is running.\n\n");

@@ -1,7 +1,7 @@
-//! Ports for a cluster on loopback: free ones, or a fixed base that a person can remember.
+//! Allocates loopback ports for the demo cluster: random free ones, or consecutive ones from a base port.
 //!
-//! A cluster keeps the ports that it was born with: they are in its map, which lies in its log. So they are written down
-//! in its folder, and a later start in that folder takes them again.
+//! The ports become part of the replicated cluster map at bootstrap. They are therefore saved in the cluster's
+//! directory and reused at later starts.
 
 use anyhow::{Context as _, Result, bail};
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
@@ -14,19 +14,19 @@ pub(super) struct Ports {
     pub(super) http: u16,
     /// gRPC.
     pub(super) grpc: u16,
-    /// Viewers' media (UDP, and TCP for those whose network lets no UDP through).
+    /// Media for viewers (UDP, with TCP as the fallback).
     pub(super) media: u16,
     /// Relays between nodes (UDP).
     pub(super) trunk: u16,
 }
 
-/// Below the range from which the system hands out ports by itself: nothing else takes them between here and the child.
+/// Below the ephemeral port range, so that the kernel does not assign a port before the child binds it.
 const RANGE: std::ops::Range<u16> = 20_000..32_000;
 
-/// The file in a cluster's folder that holds its ports: a line a node, HTTP, gRPC, media, trunk.
+/// The file that stores the ports, one line per node: HTTP, gRPC, media, trunk.
 const FILE: &str = "ports";
 
-/// The ports of the cluster in `dir`: those that it was born with, or new ones, written down.
+/// Loads the ports of the cluster in `dir`, or allocates and saves new ones.
 pub(super) fn settle(dir: &Path, nodes: u16, base: Option<u16>) -> Result<Vec<Ports>> {
     let file = dir.join(FILE);
     if let Ok(text) = std::fs::read_to_string(&file) {
@@ -96,7 +96,7 @@ pub(super) fn pick(nodes: u16, base: Option<u16>) -> Result<Vec<Ports>> {
         .collect()
 }
 
-/// A port that nobody has, neither for TCP nor for UDP.
+/// Picks a random port that is free for both TCP and UDP.
 fn free(taken: &mut Vec<u16>) -> Result<u16> {
     for _ in 0..1_000 {
         let port = rand::random_range(RANGE);

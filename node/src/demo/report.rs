@@ -1,52 +1,52 @@
-//! What the smoke run found, and whether every promise held. What the less plain numbers mean:
-//! `clock_step_ms` is what the shard's clock *certainly* gained, or lost beyond the outage itself, over the kill;
-//! `close_late_ms_max` the harness time from `ends_at` to the close event at a viewer.
+//! The smoke test's report, its pass criteria, and the estimate of the shard clock's step across a failover.
+//! `clock_step_ms` is a lower bound on the time that the clock gained, or lost beyond the outage itself.
+//! `close_late_ms_max` is the time on the harness's clock from `ends_at` until a viewer receives the close.
 
 use serde::Serialize;
 
-/// The report, as written.
+/// The report, serialized as JSON.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(super) struct Report {
-    /// Bids accepted (as their bidders were told).
+    /// Bids acknowledged as accepted.
     pub(super) accepted: u64,
-    /// Bids refused.
+    /// Bids rejected.
     pub(super) refused: u64,
-    /// Bids without a verdict, even after they were asked for again.
+    /// Bids without a verdict, even after a retry.
     pub(super) unknown: u64,
-    /// Accepted bids that are not in every replica's log as they were acknowledged.
+    /// Acknowledged bids that are missing or different in some replica's log.
     pub(super) acked_lost: u64,
     /// Bids that are in a log more than once.
     pub(super) duplicates: u64,
-    /// Every auction closed once, to its last bidder, as shown to all.
+    /// Every auction closed once, its last bidder won, and all viewers saw that close.
     pub(super) winners_ok: bool,
-    /// From the kill to the first bid accepted that was sent after it.
+    /// Time from the kill until a bid sent after it was accepted.
     pub(super) failover_ms: Option<u64>,
-    /// Worst lateness of a close at a viewer.
+    /// Maximum delay of a close event at a viewer.
     pub(super) close_late_ms_max: Option<u64>,
-    /// What the clock certainly gained or lost over the kill.
+    /// Lower bound on the shard clock's step across the kill.
     pub(super) clock_step_ms: Option<u64>,
-    /// Pictures at the viewer in the other region before the kill.
+    /// Frames that the viewer in the other region received before the kill.
     pub(super) frames_before_kill: u64,
-    /// And after it.
+    /// Frames that it received after the kill.
     pub(super) frames_after_kill: u64,
-    /// Every export recomputes, and all replicas agree.
+    /// Every export verifies, and all replicas agree.
     pub(super) hash_chain_ok: bool,
-    /// Which node was killed.
+    /// The id of the killed node.
     pub(super) killed_node: u64,
-    /// Pictures before the kill at a second viewer, who watched at the node that was killed.
+    /// Frames that the second viewer received from the killed node before the kill.
     pub(super) second_frames_before_kill: u64,
-    /// And after it, from another node.
+    /// Frames that it received from another node after the kill.
     pub(super) second_frames_after_kill: u64,
-    /// From the kill to that viewer's first whole picture over a new connection.
+    /// Time from the kill until the second viewer's first complete frame on a new connection.
     pub(super) second_again_ms: Option<u64>,
-    /// Lines of the nodes' logs that tell of a panic.
+    /// Panics in the nodes' logs.
     pub(super) panics: u64,
 }
 
 const FAILOVER_MS_MAX: u64 = 1_500;
 const CLOSE_LATE_MS_MAX: u64 = 250;
 const CLOCK_STEP_MS_MAX: u64 = 400;
-/// 'Growing again': a second of video at the least.
+/// Minimum frame count for video to count as playing: about one second.
 const FRAMES_MIN: u64 = 15;
 
 impl Report {
@@ -116,22 +116,22 @@ impl Report {
     }
 }
 
-/// A bid's acknowledgement on the harness's clock: it was judged at stamp `ct`, somewhere in `sent..=got`. All ms.
+/// A clock sample from an acknowledged bid: the shard's clock read `ct` at some time in `sent..=got`. All in ms.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Witness {
     /// Harness time before the first byte was sent.
     pub(super) sent: f64,
     /// Harness time when the verdict was read.
     pub(super) got: f64,
-    /// The shard's stamp of it.
+    /// The bid's timestamp on the shard's clock.
     pub(super) ct: f64,
 }
 
-/// What the shard's clock certainly did over an outage of `outage` ms, between witnesses before and after it: the larger
-/// of what it gained and of what it lost beyond the outage.
+/// A lower bound on the shard clock's step across an outage of `outage` ms, from samples before and after it: the
+/// larger of the time that it gained and the time that it lost beyond the outage.
 ///
-/// Each witness brackets theta = stamp - harness time: it lies in `[ct - got, ct - sent]`. A step is certain only where
-/// no theta fits both sides.
+/// Each sample bounds the offset (shard time minus harness time) to `[ct - got, ct - sent]`. A step is certain only if
+/// no single offset fits both sides.
 pub(super) fn clock_step(before: &[Witness], after: &[Witness], outage: f64) -> Option<u64> {
     let least = |w: &Witness| w.ct - w.got;
     let most = |w: &Witness| w.ct - w.sent;
@@ -218,28 +218,28 @@ mod tests {
                 500.0,
                 Some(0),
             ),
-            // Stood for the whole outage: that is what an outage may cost.
+            // The clock stalled for the whole outage, which is allowed.
             (
                 &[w(0.0, 10.0, 1_005.0)],
                 &[w(1_000.0, 1_010.0, 1_505.0)],
                 500.0,
                 Some(0),
             ),
-            // Lost 300 more.
+            // It lost 300 ms more than the outage.
             (
                 &[w(0.0, 10.0, 1_005.0)],
                 &[w(1_000.0, 1_010.0, 1_205.0)],
                 500.0,
                 Some(290),
             ),
-            // Gained 200.
+            // It gained 200 ms.
             (
                 &[w(0.0, 10.0, 1_005.0)],
                 &[w(1_000.0, 1_010.0, 2_205.0)],
                 500.0,
                 Some(190),
             ),
-            // A slow answer proves little.
+            // A slow response gives only a loose bound.
             (
                 &[w(0.0, 400.0, 1_005.0)],
                 &[w(1_000.0, 1_010.0, 2_205.0)],

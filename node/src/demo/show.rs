@@ -1,7 +1,7 @@
-//! The seeded show: a few stages, each with its own kind of terms, where auctions follow one another; bots that bid and
-//! chat; a seller whose video is live on the first stage.
+//! The demo's seeded workload. Each stage runs a series of auctions with its own terms, and bots bid and chat. The
+//! first stage also has live video.
 //!
-//! All of it goes over the public protocol, as people would: nothing here knows more than a browser does.
+//! Everything uses the public protocol, as a browser would.
 
 use super::crowd::Door;
 use super::video::Seller;
@@ -13,12 +13,12 @@ use client::{Dice, Role};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Between an auction's end and the next one of its stage.
+/// Pause between two auctions of a stage.
 const INTERVAL: Duration = Duration::from_secs(8);
-/// After a failed round (nodes may be down just now).
+/// Retry delay after a failed round, for example while a node is down.
 const AGAIN: Duration = Duration::from_secs(2);
 
-/// What a stage sells, and how.
+/// The items and terms of one series of auctions.
 struct Stage {
     slug: &'static str,
     titles: &'static [&'static str],
@@ -29,7 +29,7 @@ struct Stage {
     soft_close: Option<(u64, u64, u32)>,
     bidders: u64,
     video: bool,
-    /// Starts by its schedule instead of at once.
+    /// Delay of a scheduled start. 0 starts the auction immediately.
     scheduled_ms: u64,
 }
 
@@ -84,12 +84,12 @@ const STAGES: &[Stage] = &[
     },
 ];
 
-/// Names of the crowd.
+/// Display names of the bots.
 const NAMES: &[&str] = &[
     "Minji", "Jun", "Sora", "Haru", "Yuna", "Ken", "Mina", "Taeo", "Rin", "Dana", "Jiho", "Aoi",
 ];
 
-/// Runs all stages until `stop`.
+/// Runs all stages until `stop` is cancelled.
 pub(super) async fn run(door: Door, seed: u64, bots: bool, stop: CancellationToken) {
     let stages = STAGES.iter().enumerate().map(|(i, stage)| {
         let (door, stop) = (door.clone(), stop.clone());
@@ -141,11 +141,11 @@ fn definition(stage: &Stage, n: u64, id: &str) -> NewAuction {
     }
 }
 
-/// One auction from its creation to its close.
+/// Runs one auction from creation to close.
 async fn round(door: &Door, stage: &Stage, n: u64, mut dice: Dice, bots: bool, stop: &CancellationToken) -> Result<()> {
     let seller = door.sign_in("Seller", Role::Seller).await?;
     let api = door.api().with_token(&seller.token);
-    // The wall time keeps ids fresh when the demo runs again in the same folder.
+    // The timestamp keeps ids unique when the demo runs again in the same directory.
     let id = format!("{}-{n}-{}", stage.slug, wall_ms() / 1000);
     api.create(&definition(stage, n, &id))
         .await
@@ -162,7 +162,7 @@ async fn round(door: &Door, stage: &Stage, n: u64, mut dice: Dice, bots: bool, s
     } else {
         api.start(&id).await.context("starting an auction")?;
     }
-    // Bots leave with their round.
+    // The guard stops the bots when the round ends.
     let over = stop.child_token();
     let guard = over.clone().drop_guard();
     if bots {

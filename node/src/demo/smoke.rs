@@ -1,23 +1,22 @@
-//! `demo --script smoke`: the whole way once, without a browser, in about a minute.
+//! `demo --script smoke`: an end-to-end failover test that needs no browser and takes about a minute.
 //!
 //! ```text
 //!   0 s   six auctions; the seller publishes to node P (Seoul), a viewer watches at node V (Tokyo)
-//!         contenders bid over WebSocket at all three nodes
-//!  12 s   `aim` finds L, which leads the hottest auction and is not V; a second viewer watches at L
-//!         kill -9 of L: the second viewer's stream is cut, and it connects again elsewhere, as a page does
-//!  18 s   L is started again
-//!  ...    all auctions close by themselves
-//!  end    bids without a verdict are asked for again, under the same id
-//!         every replica's export is verified and held against every acknowledged bid; logs are read for panics
+//!         bots bid over WebSocket at all three nodes
+//!  12 s   `aim` finds L, which leads the busiest auction and is not V; a second viewer watches at L
+//!         kill -9 of L: the second viewer loses its stream and reconnects elsewhere, as the web app does
+//!  18 s   L is restarted
+//!  ...    all auctions close on their timers
+//!  end    bids without a verdict are retried with the same idempotency key
+//!         each replica's export is verified and compared with all acknowledged bids; logs are scanned for panics
 //! ```
 //!
-//! The hottest auction's id is chosen so that another node than P leads it, so the seller publishes to a node that
-//! survives. Should leadership have moved to P meanwhile, the seller's client publishes again by itself, to a node that
-//! lives, and both viewers' pictures must come back.
+//! The busiest auction's id is chosen so that P does not lead it, so the seller's node normally survives. If leadership
+//! has moved to P, the seller's client republishes to a live node, and both viewers' video must recover.
 //!
-//! No outcome stays open: a bid that got no verdict (its edge died, its patience ended) is sent again with the same id
-//! once its auction has closed. Then there is an answer for certain: the first verdict if it was judged, `closed` if it
-//! never was. So an unknown that is left means that the cluster couldn't answer, and breaks the run.
+//! A bid that got no verdict (its edge died, or it timed out) is retried after its auction has closed. The retry has a
+//! definite result: the original verdict if the bid was applied, and `closed` otherwise. An outcome that is still
+//! unknown means that the cluster could not respond, and fails the run.
 
 use super::aim::{self, Aim, leader_of};
 use super::audit;
@@ -36,33 +35,33 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// The place of the node at which the viewer watches: the only one of its region.
+/// The index of the first viewer's node, the only node in its region.
 pub(super) const VIEWER: usize = 2;
-/// Bidding before the kill.
+/// Duration of bidding before the kill.
 const BEFORE_KILL: Duration = Duration::from_secs(12);
-/// The victim stays down so long.
+/// How long the killed node stays down.
 const DOWN: Duration = Duration::from_secs(6);
-/// Pictures that must have come before bidding starts, and again once the victim is back; and the wait for them.
+/// Frames required before bidding starts, and again after the killed node is back.
 pub(super) const FRAMES_FIRST: u64 = 30;
 pub(super) const FRAMES_WAIT: Duration = Duration::from_secs(20);
-/// Witnesses of the clock are taken from so long before and after the outage.
+/// Clock samples are taken from this many milliseconds before and after the outage.
 const WITNESS: f64 = 1_500.0;
-/// Contenders of the hottest auction, and of each other one.
+/// Bidders on the busiest auction. Each other auction has `CONTENDERS`.
 const HOT_CONTENDERS: usize = 10;
 const CONTENDERS: usize = 2;
-/// Auctions beside the hottest.
+/// Number of auctions besides the busiest.
 const OTHERS: usize = 5;
 
-/// What is under way while the script runs.
+/// The bidder and watcher tasks of a run.
 pub(super) struct Running {
     stop: CancellationToken,
     books: Vec<JoinHandle<Books>>,
     watchers: Vec<(String, JoinHandle<WatcherReport>)>,
-    /// Auctions with a crowd of their own.
+    /// Auctions that have received the extra `HOT_CONTENDERS` bidders.
     heated: BTreeSet<String>,
 }
 
-/// Runs the script; the report says what it found.
+/// Runs the smoke test and returns its report.
 pub(super) async fn run(cluster: &mut Cluster, door: &Door, seed: u64, seconds: u64) -> Result<Report> {
     let mut dice = Dice::new(seed);
     let seller = door.sign_in("Smoke", Role::Seller).await?;
@@ -111,20 +110,20 @@ async fn auctions(api: &client::Api, stream: &str, seconds: u64, dice: &mut Dice
     ids.extend((0..OTHERS).map(|_| dice.id("smoke-")));
     let live_ms = seconds.clamp(40, 600) * 1000 * 6 / 10;
     for (i, id) in ids.iter().enumerate() {
-        // The others close one after another, the first while the victim is down.
+        // The others close one after another, the first while the killed node is down.
         let duration = if i == 0 { live_ms } else { live_ms * (i as u64 + 3) / 10 };
         api.create(&definition(id, duration))
             .await
             .with_context(|| format!("creating {id}"))?;
     }
-    // A draft can't be watched: this one is scheduled while its video comes up, and started with the others.
+    // A draft cannot be watched, so schedule this auction for now. It starts with the others once video flows.
     api.schedule(stream, wall_ms() + 600_000)
         .await
         .context("scheduling the auction with video")?;
     Ok(ids)
 }
 
-/// Kills the victim, starts it again, and waits until both viewers' pictures grow again.
+/// Kills and restarts the target, and waits until both viewers receive frames again. Returns the time of the kill.
 async fn kill(cluster: &mut Cluster, aim: &Aim, frames: &Frames, report: &mut Report) -> Result<Instant> {
     let again = aim.second.again();
     let killed = Instant::now();
@@ -141,7 +140,7 @@ async fn kill(cluster: &mut Cluster, aim: &Aim, frames: &Frames, report: &mut Re
         after_ms = killed.elapsed().as_millis() as u64,
         "started it again"
     );
-    // Still growing, well after the kill: not only what was on its way when the node died.
+    // Require new frames well after the kill, not just those that were in flight.
     frames
         .at_least(frames.count() + FRAMES_FIRST, FRAMES_WAIT)
         .await
@@ -180,7 +179,7 @@ fn definition(id: &str, duration_ms: u64) -> NewAuction {
     }
 }
 
-/// An id for the hottest auction whose shard is led in Seoul, and the place of Seoul's other node.
+/// Picks an auction id whose shard is led in Seoul. Also returns the index of the other Seoul node.
 async fn choose(door: &Door, dice: &mut Dice) -> Result<(String, usize)> {
     for _ in 0..200 {
         let id = dice.id("hot-");
@@ -192,7 +191,7 @@ async fn choose(door: &Door, dice: &mut Dice) -> Result<(String, usize)> {
     bail!("no shard is led in the first region")
 }
 
-/// Contenders and watchers for all auctions.
+/// Starts bidders and watchers for all auctions.
 async fn crowd(door: &Door, ids: &[String], dice: &mut Dice) -> Result<Running> {
     let mut running = Running {
         stop: CancellationToken::new(),
@@ -217,7 +216,7 @@ async fn crowd(door: &Door, ids: &[String], dice: &mut Dice) -> Result<Running> 
 }
 
 impl Running {
-    /// Makes an auction the hottest of all, once.
+    /// Adds enough bidders to make `auction` the busiest. Idempotent.
     pub(super) async fn heat(&mut self, door: &Door, auction: &str, dice: &mut Dice) -> Result<()> {
         if self.heated.insert(auction.to_string()) {
             self.contend(door, auction, (HOT_CONTENDERS, 0), (40, 250), dice)
@@ -226,7 +225,7 @@ impl Running {
         Ok(())
     }
 
-    /// Adds contenders, at one node after another from `first`.
+    /// Adds bidders, spread round-robin over the nodes from index `first`.
     async fn contend(
         &mut self,
         door: &Door,
@@ -249,7 +248,7 @@ impl Running {
     }
 }
 
-/// Waits until every watcher has seen its auction close, then for the contenders' books.
+/// Waits until every watcher has seen its auction close, then collects the bid logs.
 async fn finish(running: Running, patience: Duration) -> Result<(Vec<Books>, Vec<(String, WatcherReport)>)> {
     let until = tokio::time::Instant::now() + patience;
     let mut watched = Vec::new();
@@ -272,7 +271,7 @@ async fn finish(running: Running, patience: Duration) -> Result<(Vec<Books>, Vec
     Ok((books, watched))
 }
 
-/// What can be read off the books: counts, failover, lateness, the clock.
+/// Computes the bid counts, failover time, close delay and clock step.
 fn measure(report: &mut Report, books: &[Books], watched: &[(String, WatcherReport)], hot: &str, killed: Instant) {
     for book in books {
         report.accepted += book.accepted.len() as u64;

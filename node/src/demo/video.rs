@@ -1,4 +1,4 @@
-//! The demo's video: a seller that publishes the clip by real WHIP, and a viewer that counts pictures by WHEP.
+//! The demo's video clients: a WHIP publisher that sends a test clip, and a WHEP viewer that counts frames.
 
 use super::crowd::Door;
 use anyhow::{Context as _, Result};
@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// A seller on air: at the first node of its list that answers, at the next one when that is gone.
+/// A publisher that fails over to the next node when its current one is gone.
 pub(super) struct Seller(Publisher);
 
 impl Seller {
-    /// Publishes for `auction`, to the node at `place` first.
+    /// Publishes to `auction`, starting with the node at index `place`.
     pub(super) fn publish(door: &Door, place: usize, auction: &str, token: &str) -> Result<Seller> {
         let nodes = door.urls().len();
         let urls = (0..nodes).map(|i| format!("{}/whip/{auction}", door.urls()[(place + i) % nodes]));
@@ -21,25 +21,25 @@ impl Seller {
         Ok(Seller(publisher))
     }
 
-    /// Goes off air.
+    /// Stops publishing.
     pub(super) async fn stop(self) {
         self.0.stop().await;
     }
 }
 
-/// A viewer at one node.
+/// A viewer that counts the frames it receives.
 pub(super) struct Frames {
     seen: watch::Receiver<Seen>,
     _viewer: Viewer,
 }
 
 impl Frames {
-    /// Watches `auction` at the node at `place`.
+    /// Watches `auction` at the node at index `place`, without failover.
     pub(super) fn watch(door: &Door, place: usize, auction: &str, token: &str) -> Result<Frames> {
         Frames::at(vec![format!("{}/whep/{auction}", door.urls()[place])], token)
     }
 
-    /// Watches `auction` at the node at `place` first, and at the others when that is gone.
+    /// Watches `auction` at the node at index `place`, and fails over to the other nodes.
     pub(super) fn follow(door: &Door, place: usize, auction: &str, token: &str) -> Result<Frames> {
         let urls = door.urls();
         let from = (0..urls.len()).map(|i| format!("{}/whep/{auction}", urls[(place + i) % urls.len()]));
@@ -55,12 +55,12 @@ impl Frames {
         })
     }
 
-    /// Pictures so far.
+    /// Frames received so far.
     pub(super) fn count(&self) -> u64 {
         self.seen.borrow().frames
     }
 
-    /// Waits, from now on, for the first whole picture over a later connection than the one of now.
+    /// Spawns a task that returns the time of the first complete frame after the next reconnect.
     pub(super) fn again(&self) -> JoinHandle<Option<Instant>> {
         let mut seen = self.seen.clone();
         let now = seen.borrow().connections;
@@ -70,7 +70,7 @@ impl Frames {
         })
     }
 
-    /// Waits for so many pictures.
+    /// Waits until the total frame count reaches `frames`, with `patience` as the timeout.
     pub(super) async fn at_least(&self, frames: u64, patience: Duration) -> Result<()> {
         let mut seen = self.seen.clone();
         let waiting = tokio::time::timeout(patience, seen.wait_for(|s| s.frames >= frames));

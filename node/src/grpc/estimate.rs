@@ -1,18 +1,18 @@
-//! Following a leader's clock from afar.
+//! Estimates each shard leader's clock from ping round trips (Cristian's algorithm).
 //!
 //! ```text
-//!   we:      t0 ---- ping ---->            t1
-//!   leader:            `now`  ---- pong --->      `now` was true at some moment between t0 and t1
+//!   this node:  t0 ---- ping ---->            t1
+//!   leader:               `now`  ---- pong --->      `now` was read at some time between t0 and t1
 //! ```
 //!
-//! So a round trip brackets the leader's reading: the estimate is the middle, half the round trip its error. Of the
-//! samples of one office the shortest round trip wins, as long as newer ones don't contradict it: a clock that was held
-//! and re-anchored lies behind what the old sample foretells, and then the newest sample is the truth.
+//! A reading is assigned to the midpoint of its round trip, with half the RTT as its error. Within one leader epoch the
+//! sample with the lowest RTT is used, until a newer one contradicts it. That happens after a clock stall: the clock
+//! then lags behind the prediction, and the newest sample replaces the old one.
 //!
-//! The estimate never runs more than `hold` beyond the last pong: a leader that fell silent may be held, and telling
-//! viewers less time than they have would be a lie. `held` says so.
+//! The estimate is extrapolated for at most `hold` after the last pong, and then reported as stalled (`held`). A silent
+//! leader's clock may have stalled, and viewers must not be shown less time than they have.
 //!
-//! Pure: our own clock is an argument, in microseconds.
+//! The local time is passed in as an argument, in microseconds, which keeps the logic deterministic.
 
 use super::local::Reading;
 use auction::{Office, Stamp};
@@ -23,22 +23,22 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// One shard's clock as followed here.
+/// The estimate of one shard's remote clock. All times are in microseconds.
 #[derive(Clone, Copy, Debug)]
 struct Followed {
     node: NodeId,
     office: Office,
-    /// Our time of the best sample's middle, and the reading then, both us.
+    /// The local time at the midpoint of the best sample. `now` is that sample's reading.
     at: u64,
     now: u64,
-    /// Half its round trip, us.
+    /// Half the best sample's RTT.
     err: u64,
-    /// The newest pong, and its reading.
+    /// The local time of the latest pong. `last` is its reading.
     heard: u64,
     last: u64,
-    /// The newest reading stood where the one before stood.
+    /// The clock is stalled: the latest reading equals the previous one.
     still: bool,
-    /// What the leader said that it drains.
+    /// The admission credit that the leader reported.
     drains: u32,
 }
 
@@ -51,14 +51,14 @@ impl Followed {
         }
     }
 
-    /// A newer sample: `now` (us) was true somewhere in `sent..=received`. Whether it told something that the ones before
-    /// didn't foretell: the clock was held, stands, or goes again.
+    /// Adds a reading `now` taken during `sent..=received`. Returns whether it is a discontinuity: it contradicts the
+    /// prediction, or the clock has stalled or resumed.
     fn sample(&mut self, now: u64, sent: u64, received: u64) -> bool {
-        // A reading is whole milliseconds: it may be up to one behind.
+        // Readings are truncated to milliseconds, so allow one more.
         let slack = self.err + 1_000;
         let agrees = now + slack >= self.foretold(sent) && now <= self.foretold(received) + slack;
         let err = (received - sent) / 2;
-        // The bonus lets a sample age out: rates differ a little, and routes change.
+        // Age out the best sample, because clock rates drift and network paths change.
         let age_bonus = sent.saturating_sub(self.at) / 2_000;
         if !agrees || err <= self.err + age_bonus {
             (self.at, self.now, self.err) = (sent + err, now, err);
@@ -81,23 +81,23 @@ impl Followed {
             now: Stamp(now / 1_000),
             err_ms: (self.err.div_ceil(1_000)) as u32,
             held: stale || self.still,
-            // Just past the moment at which silence becomes a hold.
+            // Rounded up to just after the time at which silence counts as a stall.
             held_in_ms: (!stale && !self.still).then(|| ((self.heard + hold).saturating_sub(t) / 1_000) as u32 + 1),
         }
     }
 }
 
-/// The clocks of all shards, as followed from this node. One lock: it is held for a few arithmetic steps.
+/// This node's estimates of all shard clocks. One mutex suffices, because it guards only a little arithmetic.
 pub(crate) struct Clocks {
     started: Instant,
     hold: u64,
     followed: Mutex<HashMap<ShardId, Followed>>,
-    /// Counts the readings that nobody could foretell, of all shards.
+    /// Counts clock discontinuities across all shards.
     news: watch::Sender<u64>,
 }
 
 impl Clocks {
-    /// No clock followed yet.
+    /// Creates an empty set of estimates. One that gets no reading for `hold` counts as stalled.
     pub(crate) fn new(hold: Duration) -> Clocks {
         Clocks {
             started: Instant::now(),
@@ -107,34 +107,34 @@ impl Clocks {
         }
     }
 
-    /// Changes whenever some shard's clock read what nobody could foretell.
+    /// Subscribes to discontinuities in any shard's clock.
     pub(crate) fn news(&self) -> watch::Receiver<u64> {
         self.news.subscribe()
     }
 
-    /// This node's own replicas know of another leader: its clock is still to be heard.
+    /// Notifies subscribers that a local replica saw a leader change, before the new leader's first reading.
     pub(crate) fn another_leads(&self) {
         self.news.send_modify(|n| *n = n.wrapping_add(1));
     }
 
-    /// Our time, us.
+    /// Local monotonic time in microseconds.
     pub(crate) fn mono(&self) -> u64 {
         self.started.elapsed().as_micros() as u64
     }
 
-    /// `node` read its clocks at some moment between `sent` and `received` (our time). No readings: all its shards rest.
+    /// Records readings that `node` took between the local times `sent` and `received`. A quiesced node has none.
     pub(crate) fn heard(&self, node: NodeId, readings: &[Reading], sent: u64, received: u64) {
         let mut news = false;
         let mut followed = self.followed.lock();
         if readings.is_empty() {
-            // What a storm long ago left it to grant isn't what it can do: it grants nothing in particular.
+            // Reset the admission credit, because a value left by an old overload understates the node's capacity.
             let of_node = followed.values_mut().filter(|f| f.node == node);
             of_node.for_each(|f| f.drains = 0);
         }
         for reading in readings {
             let (now, err) = (reading.now.0 * 1_000, (received - sent) / 2);
             match followed.get_mut(&reading.shard) {
-                // An older office's reading comes from a leader that doesn't know yet that it is none.
+                // Ignore a reading from an older epoch: it comes from a deposed leader.
                 Some(old) if old.office > reading.office => {}
                 Some(old) if old.office == reading.office => {
                     news |= old.sample(now, sent, received);
@@ -163,18 +163,18 @@ impl Clocks {
         }
     }
 
-    /// A shard's clock at our time `t`.
+    /// Estimates a shard's clock at the local time `t`.
     pub(crate) fn read(&self, shard: ShardId, t: u64) -> Option<ClockEstimate> {
         self.followed.lock().get(&shard).map(|f| f.read(t, self.hold))
     }
 
-    /// How many commands a shard's leader said that it drains in `lanes.lane_ms`.
+    /// The shard's admission credit: how many commands its leader can drain in `lanes.lane_ms`.
     pub(crate) fn drains(&self, shard: ShardId) -> Option<u32> {
         let followed = self.followed.lock();
         followed.get(&shard).map(|f| f.drains).filter(|drains| *drains > 0)
     }
 
-    /// Who led a shard when its clock was last heard, and in which term; `None` if that is longer ago than `hold`.
+    /// The leader and term of the shard's latest reading, or `None` if that is older than `hold`.
     pub(crate) fn leader(&self, shard: ShardId, t: u64) -> Option<(NodeId, u64)> {
         let followed = self.followed.lock();
         followed
@@ -189,7 +189,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// (sent, received, reading) ms, in turn; then at `ask` the clock must read `now` with this error and held.
+    /// Feeds (sent, received, reading) samples in ms, and expects (time, error, stalled) at `ask`.
     fn check(samples: &[(u64, u64, u64)], ask: u64, expect: (u64, u32, bool)) {
         let clocks = Clocks::new(Duration::from_millis(200));
         for (sent, received, now) in samples {
@@ -214,19 +214,19 @@ mod tests {
     #[test]
     fn the_shortest_round_trip_wins_until_it_is_contradicted() {
         check(&[(0, 10, 1_000)], 15, (1_010, 5, false));
-        // A worse sample that agrees changes nothing.
+        // A consistent sample with a higher RTT changes nothing.
         check(&[(0, 10, 1_000), (100, 160, 1_140)], 160, (1_155, 5, false));
-        // A better one does.
+        // One with a lower RTT replaces the estimate.
         check(&[(0, 60, 1_000), (100, 104, 1_102)], 104, (1_104, 2, false));
-        // The clock was held in between: the newest sample is the truth.
+        // The clock stalled in between, so the newest sample wins.
         check(&[(0, 10, 1_000), (100, 160, 1_020)], 160, (1_050, 30, false));
-        // It stands: its number stands.
+        // A stalled clock is not extrapolated.
         check(&[(0, 10, 1_000), (100, 110, 1_000)], 150, (1_000, 5, true));
-        // Silence: held, at the last word.
+        // A silent leader counts as stalled at its last reading.
         check(&[(0, 10, 1_000)], 211, (1_000, 5, true));
     }
 
-    /// After samples as in `check`, how often there was news, and in how long silence would be a hold at `ask`.
+    /// Like `check`, but expects the number of discontinuities and the time until silence counts as a stall.
     fn check_news(samples: &[(u64, u64, u64)], ask: u64, expect: (u64, Option<u32>)) {
         let clocks = Clocks::new(Duration::from_millis(200));
         for (sent, received, now) in samples {
@@ -248,7 +248,7 @@ mod tests {
             140,
             (1, Some(191)),
         );
-        // Held in between; standing; going again.
+        // A past stall, an ongoing stall, and a resumed clock.
         check_news(&[(0, 10, 1_000), (100, 110, 1_020)], 110, (2, Some(201)));
         check_news(&[(0, 10, 1_000), (60, 70, 1_000)], 80, (2, None));
         check_news(

@@ -1,5 +1,5 @@
-//! Frames of `shard/v1` to domain words and back. What came from a peer is checked: a frame that makes no sense is an
-//! error of that call, never a panic.
+//! Conversions between `shard/v1` protobuf messages and domain types. Decoding validates its input: a malformed message
+//! from a peer fails that call and never panics.
 
 use super::local::Reading;
 use archive::{Entry, Note};
@@ -16,7 +16,7 @@ use raft_store::codec::{BadWire, Wire as _, actor};
 use router::ports::{ChatEvent, ChatLine, ChatOrder, ReactionCounts};
 use std::sync::Arc;
 
-/// A reply as a frame.
+/// Encodes the reply to a command.
 pub(super) fn reply_to(correlation: u64, reply: &Reply) -> pb::ReplyFrame {
     use pb::reply_frame::Reply as Pb;
     let reply = match reply {
@@ -41,7 +41,7 @@ pub(super) fn reply_to(correlation: u64, reply: &Reply) -> pb::ReplyFrame {
     }
 }
 
-/// A frame as a reply; what makes no sense leaves the outcome unknown.
+/// Decodes the reply to a command. A malformed one becomes `Reply::Unknown`.
 pub(super) fn reply_from(frame: pb::ReplyFrame) -> Reply {
     use pb::reply_frame::Reply as Pb;
     match frame.reply {
@@ -68,7 +68,7 @@ pub(super) fn reply_from(frame: pb::ReplyFrame) -> Reply {
     }
 }
 
-/// What was told of an account.
+/// Encodes the result of an account command.
 pub(super) fn told_to(told: &Told) -> pb::PersonReply {
     use pb::person_reply::Told as Pb;
     let told = match told {
@@ -78,7 +78,7 @@ pub(super) fn told_to(told: &Told) -> pb::PersonReply {
     pb::PersonReply { told: Some(told) }
 }
 
-/// The same, from a peer.
+/// Decodes the result of an account command.
 pub(super) fn told_from(reply: pb::PersonReply) -> Result<Told, BadWire> {
     use pb::person_reply::Told as Pb;
     match reply.told.ok_or(BadWire::Missing("told"))? {
@@ -90,7 +90,7 @@ pub(super) fn told_from(reply: pb::PersonReply) -> Result<Told, BadWire> {
     }
 }
 
-/// How an order stands, or why not.
+/// Encodes an order's state, or the reason for a rejection.
 pub(super) fn ordered_to(auction: &AuctionId, ordered: &Ordered) -> pb::DealReply {
     match ordered {
         Ok(order) => pb::DealReply {
@@ -104,7 +104,7 @@ pub(super) fn ordered_to(auction: &AuctionId, ordered: &Ordered) -> pb::DealRepl
     }
 }
 
-/// The same, from a peer.
+/// Decodes an order's state, or the reason for a rejection.
 pub(super) fn ordered_from(reply: pb::DealReply) -> Result<Ordered, BadWire> {
     if let Some(order) = reply.order {
         return Ok(Ok(Arc::new(<(AuctionId, Order)>::from_proto(order)?.1)));
@@ -117,7 +117,7 @@ fn reason_from(number: u32) -> Result<Reason, BadWire> {
     reason.ok_or(BadWire::Invalid("refusal"))
 }
 
-/// A feed item as a frame.
+/// Encodes a feed item.
 pub(super) fn item_to(item: &FeedItem) -> pb::FeedItem {
     use pb::feed_item::Item;
     let item = match item {
@@ -137,7 +137,7 @@ pub(super) fn item_to(item: &FeedItem) -> pb::FeedItem {
     pb::FeedItem { item: Some(item) }
 }
 
-/// A frame as a feed item.
+/// Decodes a feed item.
 pub(super) fn item_from(frame: pb::FeedItem) -> Result<FeedItem, BadWire> {
     use pb::feed_item::Item;
     Ok(match frame.item.ok_or(BadWire::Missing("item"))? {
@@ -156,12 +156,12 @@ pub(super) fn item_from(frame: pb::FeedItem) -> Result<FeedItem, BadWire> {
     })
 }
 
-/// A view that must be there.
+/// Decodes a required auction view.
 pub(super) fn view_from(view: Option<proto::log::v1::View>) -> Result<AuctionView, BadWire> {
     AuctionView::from_proto(view.ok_or(BadWire::Missing("view"))?)
 }
 
-/// A reading as a frame.
+/// Encodes a clock reading.
 pub(super) fn reading_to(reading: &Reading) -> pb::Reading {
     pb::Reading {
         shard: reading.shard.0,
@@ -174,7 +174,7 @@ pub(super) fn reading_to(reading: &Reading) -> pb::Reading {
     }
 }
 
-/// A frame as a reading.
+/// Decodes a clock reading.
 pub(super) fn reading_from(frame: &pb::Reading) -> Reading {
     Reading {
         shard: ShardId(frame.shard),
@@ -189,7 +189,7 @@ pub(super) fn reading_from(frame: &pb::Reading) -> Reading {
     }
 }
 
-/// What somebody who keeps order wants.
+/// Encodes a chat moderation command.
 pub(super) fn order_to(order: &ChatOrder) -> pb::order_request::Order {
     use pb::order_request::{Announce, Order as Pb, TakeBack};
     match order {
@@ -210,7 +210,7 @@ pub(super) fn order_to(order: &ChatOrder) -> pb::order_request::Order {
     }
 }
 
-/// The same, from a peer.
+/// Decodes a chat moderation command.
 pub(super) fn order_from(order: Option<pb::order_request::Order>) -> Result<ChatOrder, BadWire> {
     use pb::order_request::Order as Pb;
     let order = order.ok_or(BadWire::Missing("order"))?;
@@ -229,7 +229,7 @@ pub(super) fn order_from(order: Option<pb::order_request::Order>) -> Result<Chat
     })
 }
 
-/// What holds in a room now, or why not.
+/// Encodes a room's moderation settings, or the reason for a rejection.
 pub(super) fn ruled_to(auction: &AuctionId, ruled: &Ruled) -> pb::OrderReply {
     match ruled {
         Ok(house) => pb::OrderReply {
@@ -243,7 +243,7 @@ pub(super) fn ruled_to(auction: &AuctionId, ruled: &Ruled) -> pb::OrderReply {
     }
 }
 
-/// The same, from a peer.
+/// Decodes a room's moderation settings, or the reason for a rejection.
 pub(super) fn ruled_from(reply: pb::OrderReply) -> Result<Ruled, BadWire> {
     if let Some(house) = reply.house {
         return Ok(Ok(Arc::new(<(AuctionId, House)>::from_proto(house)?.1)));
@@ -251,7 +251,7 @@ pub(super) fn ruled_from(reply: pb::OrderReply) -> Result<Ruled, BadWire> {
     reason_from(reply.refusal).map(Err)
 }
 
-/// An item's pictures and films, or why not.
+/// Encodes an auction's item media, or the reason for a rejection.
 pub(super) fn shown_to(shown: &goods::Shown) -> pb::GoodsReply {
     match shown {
         Ok(goods) => pb::GoodsReply {
@@ -265,7 +265,7 @@ pub(super) fn shown_to(shown: &goods::Shown) -> pb::GoodsReply {
     }
 }
 
-/// The same, from a peer.
+/// Decodes an auction's item media, or the reason for a rejection.
 pub(super) fn shown_from(reply: pb::GoodsReply) -> Result<goods::Shown, BadWire> {
     if reply.refusal != 0 {
         return reason_from(reply.refusal).map(Err);
@@ -274,7 +274,7 @@ pub(super) fn shown_from(reply: pb::GoodsReply) -> Result<goods::Shown, BadWire>
     Ok(Ok(Arc::new(goods.collect::<Result<_, _>>()?)))
 }
 
-/// Which work is asked for, of how much at most.
+/// Encodes a query for media processing jobs.
 pub(super) fn sought_to(sought: &Sought, limit: usize) -> pb::JobsRequest {
     use pb::jobs_request::{Place, Sought as Pb};
     let sought = match sought {
@@ -294,7 +294,7 @@ pub(super) fn sought_to(sought: &Sought, limit: usize) -> pb::JobsRequest {
     }
 }
 
-/// The same, from a peer.
+/// Decodes a query for media processing jobs.
 pub(super) fn sought_from(request: pb::JobsRequest) -> Result<Sought, BadWire> {
     use pb::jobs_request::Sought as Pb;
     Ok(match request.sought {
@@ -308,7 +308,7 @@ pub(super) fn sought_from(request: pb::JobsRequest) -> Result<Sought, BadWire> {
     })
 }
 
-/// Work as a frame.
+/// Encodes media processing jobs.
 pub(super) fn jobs_to(jobs: &[Job]) -> pb::JobsReply {
     let job = |job: &Job| pb::jobs_reply::Job {
         auction: (&job.auction).into(),
@@ -320,7 +320,7 @@ pub(super) fn jobs_to(jobs: &[Job]) -> pb::JobsReply {
     }
 }
 
-/// A frame as work.
+/// Decodes media processing jobs.
 pub(super) fn jobs_from(reply: pb::JobsReply) -> Result<Vec<Job>, BadWire> {
     let job = |job: pb::jobs_reply::Job| -> Result<Job, BadWire> {
         Ok(Job {
@@ -332,17 +332,17 @@ pub(super) fn jobs_from(reply: pb::JobsReply) -> Result<Vec<Job>, BadWire> {
     reply.jobs.into_iter().map(job).collect()
 }
 
-/// What was felt; kinds that this build doesn't know are left out.
+/// Decodes reaction counts, dropping the kinds that this build does not know.
 pub(super) fn felt_from(felt: &pb::Felt) -> ReactionCounts {
     std::array::from_fn(|kind| felt.counts.get(kind).copied().unwrap_or(0))
 }
 
-/// The same, for a peer.
+/// Encodes reaction counts.
 pub(super) fn felt_to(felt: ReactionCounts) -> pb::Felt {
     pb::Felt { counts: felt.to_vec() }
 }
 
-/// Notes of one list as a frame.
+/// Encodes the archived records of one list.
 pub(super) fn notes_to(notes: Vec<Note>) -> pb::NotesReply {
     let note = |note: Note| pb::Note {
         at_ms: note.at_ms,
@@ -355,7 +355,7 @@ pub(super) fn notes_to(notes: Vec<Note>) -> pb::NotesReply {
     }
 }
 
-/// A frame as notes of a list.
+/// Decodes the archived records of `list`.
 pub(super) fn notes_from(list: &str, reply: pb::NotesReply) -> Vec<Note> {
     let note = |note: pb::Note| Note {
         list: list.to_owned(),
@@ -367,7 +367,7 @@ pub(super) fn notes_from(list: &str, reply: pb::NotesReply) -> Vec<Note> {
     reply.notes.into_iter().map(note).collect()
 }
 
-/// Auctions of lists as a frame.
+/// Encodes pages of archived auction lists.
 pub(super) fn listed_to(listed: Vec<Vec<Entry>>) -> pb::ListedReply {
     let row = |entry: Entry| pb::listed_reply::Row {
         at_ms: entry.at_ms,
@@ -382,7 +382,7 @@ pub(super) fn listed_to(listed: Vec<Vec<Entry>>) -> pb::ListedReply {
     }
 }
 
-/// A frame as auctions of lists.
+/// Decodes pages of archived auction lists.
 pub(super) fn listed_from(reply: pb::ListedReply) -> Vec<Vec<Entry>> {
     let entry = |row: pb::listed_reply::Row| Entry {
         at_ms: row.at_ms,
@@ -393,7 +393,7 @@ pub(super) fn listed_from(reply: pb::ListedReply) -> Vec<Vec<Entry>> {
     reply.lists.into_iter().map(list).collect()
 }
 
-/// A line of chat as a frame.
+/// Encodes a chat message.
 pub(super) fn line_to(line: ChatLine) -> pb::Line {
     use pb::line::Act;
     let gone_epoch = match line.act {
@@ -402,7 +402,7 @@ pub(super) fn line_to(line: ChatLine) -> pb::Line {
     };
     let act = line.act.map(|act| match act {
         ChatEvent::Gone((_, cseq)) => Act::Gone(cseq),
-        // Whose room it is goes without saying: whoever follows asked for it.
+        // The auction id is a placeholder, because the subscriber knows which room it follows.
         ChatEvent::House(house) => Act::House((house.seller.clone(), (*house).clone()).to_proto()),
         ChatEvent::Felt(felt) => Act::Felt(felt_to(felt)),
     });
@@ -420,7 +420,7 @@ pub(super) fn line_to(line: ChatLine) -> pb::Line {
     }
 }
 
-/// A frame as a line of chat.
+/// Decodes a chat message.
 pub(super) fn line_from(frame: pb::Line) -> Result<ChatLine, BadWire> {
     use pb::line::Act;
     let act = match frame.act {

@@ -1,18 +1,18 @@
-//! One node's commands to one other, over one stream.
+//! Forwards commands to one peer, batched and pipelined over a single bidirectional gRPC stream.
 //!
 //! ```text
-//!   submit --Ask (bounded)--> writer --CommandBatch--> ~~~ stream ~~~> the other node
-//!      ^                        | waiting: correlation -> who asked
+//!   submit --Ask (bounded)--> writer --CommandBatch--> ~~~ stream ~~~> the peer
+//!      ^                        | waiting: correlation id -> caller
 //!      '------- Reply ------- reader <--ReplyBatch-- ~~~ stream ~~~
 //! ```
 //!
-//! Why one stream: what waits while a batch is written goes out together in the next one, so a burst costs few frames,
-//! and a node pair has one place where commands queue, with one bound. Full means `Busy`, said at once.
+//! Commands that queue up during a write go out together in the next batch, so a burst costs few frames. Each node pair
+//! has one bounded queue. When it is full, the caller gets `Busy` immediately (load shedding).
 //!
-//! When the stream breaks, everything that waited on it becomes `Unknown`: it may have been judged. The next command
-//! opens a new stream; there is no backoff here since `routing` asks elsewhere first.
+//! If the stream breaks, all in-flight commands resolve to `Unknown`, because they may have been applied. The next
+//! command opens a new stream without backoff, since the edge's `routing` tries other nodes first.
 //!
-//! Deliberately absent: retries, deadlines per command (the caller's: dropping the future of `submit` is enough).
+//! Retries and deadlines are up to the caller, which can drop the future of `submit`.
 
 use super::{Limits, frames, trace};
 use crate::metrics;
@@ -28,11 +28,11 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
-/// Commands in one frame.
+/// Maximum commands per batch.
 const BATCH_MAX: usize = 128;
-/// Batches that wait for the transport; what waits behind them packs better.
+/// Batches queued for the transport. The queue is short, so that waiting commands form larger batches.
 const BATCHES_MAX: usize = 4;
-/// What a caller is told to wait when this link is full, ms.
+/// The retry delay in a `Busy` reply.
 const RETRY_AFTER_MS: u32 = 10;
 
 struct Ask {
@@ -42,21 +42,21 @@ struct Ask {
 
 type Waiting = Arc<Mutex<HashMap<u64, oneshot::Sender<Reply>>>>;
 
-/// The sending end; cheap to clone. The link ends with its last handle.
+/// A cheaply cloneable handle to the command stream. The link's task ends when the last handle is dropped.
 #[derive(Clone)]
 pub(super) struct Link {
     asks: mpsc::Sender<Ask>,
 }
 
 impl Link {
-    /// A link over `channel`; opens its stream when first used.
+    /// Spawns a link over `channel`. The stream opens with the first command.
     pub(super) fn spawn(channel: Channel, limits: Limits) -> Link {
         let (asks, queue) = mpsc::channel(limits.in_flight);
         tokio::spawn(run(channel, queue, limits));
         Link { asks }
     }
 
-    /// Sends a command and waits for its answer, as long as the caller cares to.
+    /// Sends a command and waits for the reply, without a timeout.
     pub(super) async fn submit(&self, shard: ShardId, epoch: u64, command: &Command) -> Reply {
         let frame = CommandFrame {
             correlation: 0,
@@ -90,13 +90,13 @@ async fn run(channel: Channel, mut queue: mpsc::Receiver<Ask>, limits: Limits) {
         if let Err(error) = stream(client, &mut queue, &mut first, &waiting, &mut next, limits).await {
             tracing::debug!(%error, lost = waiting.lock().len(), "a command stream ended");
         }
-        // Dropping a sender tells its caller `Unknown`.
+        // Dropping the reply senders resolves their commands as `Unknown`.
         waiting.lock().clear();
         first.clear();
     }
 }
 
-/// One stream's life: writes batches until the other end goes, while a reader hands out replies.
+/// Runs one stream until it ends: writes batches, and concurrently dispatches replies to their callers.
 async fn stream(
     mut client: ShardsClient<Channel>,
     queue: &mut mpsc::Receiver<Ask>,
@@ -106,7 +106,7 @@ async fn stream(
     limits: Limits,
 ) -> Result<(), tonic::Status> {
     let (out, batches) = mpsc::channel(BATCHES_MAX);
-    // The server answers the call's headers only once it has the stream: the first batch must already be on its way.
+    // Queue the first batch before opening the stream, because the response headers come only once it has started.
     let _ = out.try_send(batch(first, waiting, next));
     let opening = tokio::time::timeout(limits.deadline, client.commands(ReceiverStream::new(batches)));
     let replies = opening
@@ -119,7 +119,7 @@ async fn stream(
         while queue.recv_many(&mut asks, BATCH_MAX).await > 0 {
             gather(queue, &mut asks).await;
             if waiting.lock().len() >= limits.in_flight {
-                // Callers that gave up leave their entries behind; only those that still wait count.
+                // Purge the entries of cancelled callers, so that they do not count against the limit.
                 waiting.lock().retain(|_, reply| !reply.is_closed());
                 if waiting.lock().len() >= limits.in_flight {
                     refuse(&mut asks);
@@ -134,8 +134,8 @@ async fn stream(
     tokio::select! { ended = reader => ended, () = writer => Ok(()) }
 }
 
-/// Whoever is about to ask goes with this batch: sockets that are ready are heard first, then all of it is one frame and
-/// one write. Costs an idle link nothing, since then nothing else is ready.
+/// Yields once, so that tasks that are already runnable can add their commands to this batch. This saves frames and
+/// writes under load, and costs nothing on an idle node.
 async fn gather(queue: &mut mpsc::Receiver<Ask>, asks: &mut Vec<Ask>) {
     tokio::task::yield_now().await;
     while asks.len() < BATCH_MAX
@@ -172,7 +172,7 @@ async fn read(mut replies: Streaming<ReplyBatch>, waiting: Waiting) -> Result<()
         let mut waiting = waiting.lock();
         for frame in batch.replies {
             if let Some(caller) = waiting.remove(&frame.correlation) {
-                // A caller that no longer waits is no error.
+                // The caller may have been cancelled.
                 let _ = caller.send(frames::reply_from(frame));
             }
         }

@@ -1,5 +1,5 @@
-//! What this node's own shards and chats can be asked, as the gRPC servers see it: the `Host` behind a trait, so that
-//! the wire is tested without a cluster.
+//! The backend traits of the gRPC services: shards, chat and admin. They hide the `Host`, so that the transport can be
+//! tested without a cluster.
 
 use archive::{Entry, Note, Place};
 use async_trait::async_trait;
@@ -20,41 +20,41 @@ use router::{
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// A clock that this node leads, read now.
+/// A reading of the clock of a shard that this node leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Reading {
     /// The shard.
     pub(crate) shard: ShardId,
-    /// Whose stamps.
+    /// The leader epoch that the times belong to.
     pub(crate) office: Office,
-    /// The reading.
+    /// The current shard time.
     pub(crate) now: Stamp,
-    /// The newest stamp applied.
+    /// The latest applied timestamp.
     pub(crate) top: Stamp,
-    /// A timer pends.
+    /// Whether a timer is pending.
     pub(crate) timers: bool,
-    /// Commands that the shard drains in `lanes.lane_ms`.
+    /// The admission credit: how many commands the shard can drain in `lanes.lane_ms`.
     pub(crate) drains: u32,
 }
 
-/// The shards that this node holds.
+/// The shard backend: operations on this node's replicas.
 #[async_trait]
 pub(crate) trait Local: Send + Sync + 'static {
-    /// A command to this node's replica.
+    /// Submits a command to the local replica.
     async fn submit(&self, shard: ShardId, epoch: u64, command: Command) -> Reply;
-    /// A command's verdict, if this node's replica knows it whoever leads.
+    /// The command's verdict, if the local replica can determine it without the leader.
     fn settled(&self, shard: ShardId, command: &Command) -> Option<Verdict>;
-    /// A command goes to the leader of this shard, which is on another node.
+    /// Signals that a command is being forwarded to this shard's remote leader. Wakes a quiesced local replica.
     fn wanted(&self, shard: ShardId);
-    /// An auction that is over for good, if this node's replica knows that it is: it stays so, whoever leads.
+    /// The auction's final state, if the local replica has it. It is immutable, so the leader is not needed.
     async fn past(&self, shard: ShardId, auction: &AuctionId) -> Option<AuctionView>;
-    /// One auction.
+    /// Reads one auction.
     async fn read(&self, shard: ShardId, auction: &AuctionId, fresh: Freshness) -> Result<AuctionView, PortError>;
-    /// The auctions that aren't over.
+    /// Lists the auctions that have not closed.
     async fn list(&self, shard: ShardId) -> Result<Vec<AuctionView>, PortError>;
-    /// The ids of those that are, after one, in order.
+    /// Lists a page of closed auctions' ids, in order.
     fn over(&self, shard: ShardId, after: Option<&AuctionId>, limit: usize) -> Result<Vec<AuctionId>, PortError>;
-    /// Events after `after`.
+    /// Reads up to `limit` events with a sequence number above `after`.
     async fn events(
         &self,
         shard: ShardId,
@@ -62,34 +62,34 @@ pub(crate) trait Local: Send + Sync + 'static {
         after: u64,
         limit: usize,
     ) -> Result<Vec<Arc<Event>>, PortError>;
-    /// The feed.
+    /// Subscribes to an auction's feed, resuming at `from` if given.
     async fn follow(
         &self,
         shard: ShardId,
         auction: &AuctionId,
         from: Option<Position>,
     ) -> Result<BoxStream<'static, FeedItem>, PortError>;
-    /// What is asked of an account.
+    /// Executes an account command.
     async fn person(&self, _shard: ShardId, _person: Id, _wish: Wish) -> Result<Told, PortError> {
         Err(PortError::NotFound)
     }
-    /// Those whose accounts this node leads, and who hear of their auctions while they are away.
+    /// The accounts with push subscriptions, in the shards that this node leads.
     fn listening(&self) -> Vec<Arc<Person>> {
         Vec::new()
     }
-    /// Orders of shards that this node leads whose money may still have to move.
+    /// The orders whose payment may still need clearing, in the shards that this node leads.
     fn uncleared(&self) -> Vec<(AuctionId, Arc<order::Order>)> {
         Vec::new()
     }
-    /// Pictures and films that somebody should take on.
+    /// The media processing jobs that are waiting for a worker.
     fn undone(&self) -> Vec<Job> {
         Vec::new()
     }
-    /// Work on pictures and films in the shards that this node leads.
+    /// Queries the media processing jobs in the shards that this node leads.
     fn jobs(&self, _sought: &Sought, _limit: usize) -> Vec<Job> {
         Vec::new()
     }
-    /// An item's pictures and films, after what is asked of them.
+    /// Applies the command `ask`, if any, and returns the auction's item media.
     async fn goods(
         &self,
         _shard: ShardId,
@@ -98,7 +98,7 @@ pub(crate) trait Local: Send + Sync + 'static {
     ) -> Result<goods::Shown, PortError> {
         Ok(Err(Reason::NotFound))
     }
-    /// How a sale's order stands, after what is asked of it.
+    /// Applies the command `ask`, if any, and returns the auction's order.
     async fn deal(
         &self,
         _shard: ShardId,
@@ -107,40 +107,40 @@ pub(crate) trait Local: Send + Sync + 'static {
     ) -> Result<Ordered, PortError> {
         Err(PortError::NotFound)
     }
-    /// The rules of a room, as this node's replica has them.
+    /// A room's chat moderation settings, from the local replica.
     fn house(&self, _shard: ShardId, _auction: &AuctionId) -> Result<Arc<House>, Reason> {
         Err(Reason::NotFound)
     }
-    /// Whether somebody is shut out of an auction.
+    /// Whether a user is banned from an auction.
     fn bars(&self, _shard: ShardId, _auction: &AuctionId, _who: &Id) -> bool {
         false
     }
-    /// Says something of a room's chat.
+    /// Changes a room's chat moderation settings.
     async fn order(&self, _shard: ShardId, _ask: house::Ask) -> Result<Ruled, PortError> {
         Err(PortError::NotFound)
     }
-    /// Wall time, ms.
+    /// Wall-clock time in Unix milliseconds.
     fn wall_ms(&self) -> u64 {
         0
     }
-    /// The clocks that this node leads.
+    /// Reads the clocks of the shards that this node leads.
     fn readings(&self) -> Vec<Reading>;
-    /// Some if nothing on this node is awake, so that there is nothing to read: it changes when something wakes.
+    /// If all local shards are quiesced, returns a receiver that changes when one wakes.
     fn at_rest(&self) -> Option<watch::Receiver<u64>>;
 }
 
-/// The chats of auctions that this node leads.
+/// The chat backend for the auctions that this node leads.
 #[async_trait]
 pub(crate) trait Chatroom: Send + Sync + 'static {
-    /// Does what somebody who keeps order wants.
+    /// Executes a moderation command.
     async fn order(&self, _shard: ShardId, _order: ChatOrder) -> Result<Ruled, PortError> {
         Err(PortError::NotFound)
     }
-    /// What this node's archive keeps of what was said and done.
+    /// Reads a page of chat or audit records from this node's archive.
     async fn notes(&self, _list: &str, _after: Option<Place>, _limit: usize) -> Result<Vec<Note>, PortError> {
         Ok(Vec::new())
     }
-    /// What it has of each of these lists of auctions.
+    /// Reads a page of each of these auction lists from this node's archive.
     async fn listed(
         &self,
         _lists: &[String],
@@ -149,7 +149,7 @@ pub(crate) trait Chatroom: Send + Sync + 'static {
     ) -> Result<Vec<Vec<Entry>>, PortError> {
         Ok(Vec::new())
     }
-    /// Takes what an edge says of its viewers, and tells it of the others.
+    /// Records an edge's viewers and reactions, and returns the presence at the other edges.
     fn react(
         &self,
         _shard: ShardId,
@@ -158,9 +158,9 @@ pub(crate) trait Chatroom: Send + Sync + 'static {
     ) -> Result<RemotePresence, PortError> {
         Ok(RemotePresence::default())
     }
-    /// Says a line.
+    /// Posts a chat message.
     async fn say(&self, shard: ShardId, auction: &AuctionId, line: ChatLine) -> Result<ChatLine, PortError>;
-    /// The lines after a place.
+    /// Subscribes to the messages after a (chat epoch, sequence number) position.
     async fn follow(
         &self,
         shard: ShardId,
@@ -169,15 +169,15 @@ pub(crate) trait Chatroom: Send + Sync + 'static {
     ) -> Result<BoxStream<'static, ChatLine>, PortError>;
 }
 
-/// What an operator can ask of this node.
+/// The admin backend of the `Cluster` service.
 #[async_trait]
 pub(crate) trait Operated: Send + Sync + 'static {
-    /// Its own state.
+    /// The status of this node's replicas, streams and clock.
     async fn status(&self) -> StatusReply;
-    /// What its peers compare their settings with.
+    /// The settings report that peers compare with their own configuration.
     fn settings(&self) -> Option<proto::cluster::v1::SettingsReport> {
         None
     }
-    /// Dies as by `kill -9`, if that may be asked (demo).
+    /// Kills this process with SIGKILL. Allowed only in demo mode.
     fn stop(&self) -> Result<(), PortError>;
 }

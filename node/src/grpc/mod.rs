@@ -1,17 +1,16 @@
-//! Node to node over gRPC: commands, reads, feeds, clock readings, chat, and the operator's calls.
+//! Node-to-node gRPC: forwarded commands, reads, feeds, clock readings, chat and status calls.
 //!
 //! ```text
 //!   edge of node A                                node B
 //!   Peers -> Peer -> link  ==Commands stream==>  server -> Local (its shards)     one stream per node pair, pipelined
 //!                  -> unary reads, feeds    -->  server -> Local
-//!                  -> pings                 -->  server -> Local::readings        A follows B's clocks
+//!                  -> pings                 -->  server -> Local::readings        A estimates B's clocks
 //! ```
 //!
-//! Nothing here decides where to ask or whether to ask again: the edge's `routing` does, since it knows which answers are
-//! final. A transport that fails says `Unknown` for a command (it may have been judged) and `Unreachable` for the rest.
+//! The edge's `routing` picks the node and retries, because it knows which responses are final. A transport failure
+//! yields `Unknown` for a command, which may have been applied, and `Unreachable` for any other call.
 //!
-//! Deliberately absent: Raft traffic (raft-store has its own streams, so that a burst of bids never delays a vote) and
-//! media (its own trunk).
+//! Raft traffic has its own streams in `raft-store`, so that a burst of bids never delays a vote. Media uses the trunk.
 
 mod estimate;
 mod frames;
@@ -30,25 +29,24 @@ pub(crate) use server::{ChatsService, ClusterService, ShardsService};
 
 use std::time::Duration;
 
-/// Bounds of the traffic between nodes.
+/// Timeouts and size limits of node-to-node traffic.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
-    /// Longest wait for an answer.
+    /// Request timeout.
     pub(crate) deadline: Duration,
-    /// Largest message.
+    /// Maximum message size in bytes.
     pub(crate) message_max: usize,
-    /// Commands under way to (or from) one node.
+    /// Maximum in-flight commands to or from one peer.
     pub(crate) in_flight: usize,
-    /// A clock's reading older than this says nothing about now.
+    /// Age at which a clock reading is stale.
     pub(crate) hold: Duration,
 }
 
-/// How often a node asks the others for their clocks. Well under `hold_ms`, or every pause of ours would look held.
+/// Interval of clock pings. It must be well below `clock.hold_ms`, or a local pause would look like a clock stall.
 pub(crate) const PING: Duration = Duration::from_millis(50);
 
-/// A node on which everything rests holds an answer back for so long at most, and never for more than half of what the
-/// asker waits for it (`Limits::deadline`).
+/// How long a quiesced node delays its pong (a long poll). The delay is also capped at half of `Limits::deadline`.
 pub(crate) const REST: Duration = Duration::from_secs(1);
 
-/// The metadata key by which a replica that doesn't lead says who may.
+/// The metadata key of the leader hint in a "not the leader" error.
 const LEADER: &str = "rushroom-leader";

@@ -1,4 +1,4 @@
-//! Other nodes, as this one reaches them: one lazily connected channel each, found by id through the cluster map.
+//! gRPC clients for the other nodes in the cluster map, with a lazily connected channel and a ping loop for each.
 
 use super::link::Link;
 use super::{Clocks, LEADER, Limits, PING, REST, frames};
@@ -31,16 +31,16 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
-/// How long connecting may take: a loopback or a data centre answers in a fraction of it.
+/// Connect timeout, generous for loopback or a data centre.
 const CONNECT: Duration = Duration::from_millis(500);
-/// Silence on a connection is tested this often, and given up after as long again.
+/// HTTP/2 keepalive interval and timeout.
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
-/// HTTP/2 windows: a feed that lags must not stall the commands beside it.
+/// HTTP/2 stream window. The connection window is larger, so that a lagging feed cannot block commands.
 const WINDOW: u32 = 1 << 20;
-/// Largest answer to 'all auctions of a shard'.
+/// Maximum size of the response that lists a shard's auctions.
 const LIST_MAX: usize = 64 << 20;
 
-/// One other node.
+/// The client for one other node.
 #[derive(Clone)]
 pub(crate) struct Peer {
     node: NodeId,
@@ -48,7 +48,7 @@ pub(crate) struct Peer {
     channel: Channel,
     link: Link,
     limits: Limits,
-    /// Until when it counts as alive by what was heard of it, in µs of our monotonic clock.
+    /// The peer counts as alive until this time (`Clocks::mono`). Each pong extends it.
     alive_until: Arc<AtomicU64>,
 }
 
@@ -112,7 +112,7 @@ impl Peer {
         PortError::Unreachable(self.node.0)
     }
 
-    /// A command, answered or `Unknown` by the deadline.
+    /// Forwards a command. Returns `Unknown` if no reply arrives within the deadline.
     pub(crate) async fn submit(&self, shard: ShardId, epoch: u64, command: &Command) -> Reply {
         let answer = self.link.submit(shard, epoch, command);
         tokio::time::timeout(self.limits.deadline, answer)
@@ -120,7 +120,7 @@ impl Peer {
             .unwrap_or(Reply::Unknown)
     }
 
-    /// One auction.
+    /// Reads one auction.
     pub(crate) async fn read(
         &self,
         shard: ShardId,
@@ -140,7 +140,7 @@ impl Peer {
         frames::view_from(reply.into_inner().view).map_err(|e| self.garbled(e))
     }
 
-    /// All auctions of a shard.
+    /// Lists a shard's auctions that have not closed.
     pub(crate) async fn list(&self, shard: ShardId) -> Result<Vec<AuctionView>, PortError> {
         let request = self.ask(pb::ListRequest { shard: shard.0 });
         let mut client = ShardsClient::new(self.channel.clone()).max_decoding_message_size(LIST_MAX);
@@ -149,7 +149,7 @@ impl Peer {
         views.collect::<Result<_, _>>().map_err(|e| self.garbled(e))
     }
 
-    /// The ids of a shard's auctions that are over, after one, in order.
+    /// Lists a page of closed auctions' ids, in order.
     pub(crate) async fn over(
         &self,
         shard: ShardId,
@@ -167,7 +167,7 @@ impl Peer {
         ids.collect()
     }
 
-    /// Events after `after`.
+    /// Reads up to `limit` events with a sequence number above `after`.
     pub(crate) async fn events(
         &self,
         shard: ShardId,
@@ -191,7 +191,7 @@ impl Peer {
         events.collect::<Result<_, _>>().map_err(|e| self.garbled(e))
     }
 
-    /// A feed. It ends when the node goes, or says something that can't be read.
+    /// Subscribes to an auction's feed. The stream ends on a disconnect or a malformed item.
     pub(crate) async fn follow(
         &self,
         shard: ShardId,
@@ -220,11 +220,11 @@ impl Peer {
             .boxed())
     }
 
-    /// What is asked of an account.
+    /// Executes an account command.
     pub(crate) async fn person(&self, shard: ShardId, person: &Id, wish: Wish) -> Result<Told, PortError> {
         let ask = Ask {
             person: person.clone(),
-            // The leader says when.
+            // The leader assigns the timestamp.
             now_ms: 0,
             wish,
         };
@@ -236,7 +236,7 @@ impl Peer {
         frames::told_from(reply.into_inner()).map_err(|e| self.garbled(e))
     }
 
-    /// How a sale's order stands, after what is asked of it.
+    /// Applies the command `ask`, if any, and returns the auction's order.
     pub(crate) async fn deal(
         &self,
         shard: ShardId,
@@ -252,7 +252,7 @@ impl Peer {
         frames::ordered_from(reply.into_inner()).map_err(|e| self.garbled(e))
     }
 
-    /// An item's pictures and films, after what is asked of them.
+    /// Applies the command `ask`, if any, and returns the auction's item media.
     pub(crate) async fn goods(
         &self,
         shard: ShardId,
@@ -268,14 +268,14 @@ impl Peer {
         frames::shown_from(reply.into_inner()).map_err(|e| self.garbled(e))
     }
 
-    /// Work on pictures and films in the shards that it leads.
+    /// Queries the media processing jobs in the shards that the peer leads.
     pub(crate) async fn jobs(&self, sought: &goods::Sought, limit: usize) -> Result<Vec<goods::Job>, PortError> {
         let request = self.ask(frames::sought_to(sought, limit));
         let reply = self.shards().jobs(request).await.map_err(|s| self.failed(&s))?;
         frames::jobs_from(reply.into_inner()).map_err(|e| self.garbled(e))
     }
 
-    /// Says a line of chat.
+    /// Posts a chat message.
     pub(crate) async fn say(&self, shard: ShardId, auction: &AuctionId, line: ChatLine) -> Result<ChatLine, PortError> {
         let line = Some(frames::line_to(line));
         let request = self.ask(pb::SayRequest {
@@ -290,7 +290,7 @@ impl Peer {
         frames::line_from(reply.into_inner()).map_err(|e| self.garbled(e))
     }
 
-    /// What this edge says of an auction's viewers.
+    /// Reports this edge's viewers and reactions, and returns the presence at the other edges.
     pub(crate) async fn react(
         &self,
         shard: ShardId,
@@ -313,7 +313,7 @@ impl Peer {
         })
     }
 
-    /// What somebody who keeps order wants.
+    /// Executes a chat moderation command.
     pub(crate) async fn order(&self, shard: ShardId, order: ChatOrder) -> Result<Ruled, PortError> {
         let request = self.ask(pb::OrderRequest {
             shard: shard.0,
@@ -324,7 +324,7 @@ impl Peer {
         frames::ruled_from(reply).map_err(|e| self.garbled(e))
     }
 
-    /// What its archive keeps of what was said and done.
+    /// Reads a page of chat or audit records from the peer's archive.
     pub(crate) async fn notes(&self, list: &str, after: Option<Place>, limit: usize) -> Result<Vec<Note>, PortError> {
         let (after_ms, after_id) = after.unwrap_or_default();
         let request = self.ask(pb::NotesRequest {
@@ -338,7 +338,7 @@ impl Peer {
         Ok(frames::notes_from(list, reply.into_inner()))
     }
 
-    /// What it has there of each of these lists of auctions.
+    /// Reads a page of each of these auction lists from the peer's archive.
     pub(crate) async fn listed(
         &self,
         lists: &[String],
@@ -357,7 +357,7 @@ impl Peer {
         Ok(frames::listed_from(reply.into_inner()))
     }
 
-    /// Follows a chat.
+    /// Subscribes to an auction's chat.
     pub(crate) async fn follow_chat(
         &self,
         shard: ShardId,
@@ -386,7 +386,7 @@ impl Peer {
             .boxed())
     }
 
-    /// The node's own view of itself.
+    /// Fetches the status of the peer's replicas, streams and clock.
     pub(crate) async fn status(&self) -> Result<StatusReply, PortError> {
         let request = self.ask(StatusRequest::default());
         let reply = ClusterClient::new(self.channel.clone())
@@ -407,7 +407,7 @@ impl Peer {
         reply.settings.filter(|_| reply.node == self.node.0)
     }
 
-    /// The cluster by that node's own word.
+    /// Fetches the peer's own view of the cluster.
     pub(crate) async fn overview(&self) -> Result<crate::admin::Overview, PortError> {
         let request = self.ask(proto::cluster::v1::OverviewRequest { own: true });
         let reply = AdminClient::new(self.channel.clone()).overview(request).await;
@@ -415,7 +415,7 @@ impl Peer {
         crate::admin::overview_from(reply).map_err(|e| self.garbled(e))
     }
 
-    /// Demo: the node's process dies.
+    /// Kills the peer's process. Allowed only in demo mode.
     pub(crate) async fn stop(&self) -> Result<(), PortError> {
         let request = self.ask(StopRequest { node: self.node.0 });
         ClusterClient::new(self.channel.clone())
@@ -425,7 +425,7 @@ impl Peer {
         Ok(())
     }
 
-    /// Pings for clocks until the connection breaks.
+    /// Pings for clock readings until the stream breaks. The pongs also serve as liveness heartbeats.
     async fn ping(&self, clocks: &Clocks) -> Result<(), Status> {
         let (out, pings) = tokio::sync::mpsc::channel(1);
         out.try_send(pb::Ping { n: 0 }).map_err(|_| Status::internal("full"))?;
@@ -445,7 +445,7 @@ impl Peer {
             if pong.n == n {
                 let readings: Vec<_> = pong.readings.iter().map(frames::reading_from).collect();
                 clocks.heard(self.node, &readings, sent, received);
-                // One at rest is heard of that much more seldom.
+                // A quiesced peer responds less often, so it gets a longer liveness timeout.
                 let next = if readings.is_empty() { REST } else { PING };
                 let patience = (CONNECT + PING + next).as_micros() as u64;
                 self.alive_until.store(received + patience, Ordering::Relaxed);
@@ -453,7 +453,7 @@ impl Peer {
                     metrics::round_trip(received - sent);
                 }
             }
-            // A node at rest holds its answer back: asked again at once, it says the first reading when it wakes.
+            // A quiesced peer delays its pong. Ping again at once, to get the first reading as soon as it wakes.
             if Duration::from_micros(received - sent) < PING {
                 tokio::time::sleep(PING).await;
             }
@@ -466,7 +466,7 @@ impl Peer {
     }
 }
 
-/// All other nodes.
+/// The pool of clients for all other nodes.
 pub(crate) struct Peers {
     me: NodeId,
     limits: Limits,
@@ -479,7 +479,7 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    /// The nodes of the map but `me`, followed as the map changes.
+    /// Creates the pool, and spawns a task that keeps it in sync with the cluster map.
     pub(crate) fn start(
         me: NodeId,
         limits: Limits,
@@ -533,12 +533,12 @@ impl Peers {
         }
     }
 
-    /// A node by id.
+    /// Returns the client for `node`.
     pub(crate) fn get(&self, node: NodeId) -> Result<Peer, PortError> {
         if let Some((peer, _)) = self.peers.read().get(&node) {
             return Ok(peer.clone());
         }
-        // A caller may have seen a newer map than our keeper has adopted yet.
+        // The caller may have seen a newer map than the background task has.
         let map = self.map.borrow().clone();
         self.adopt(&map);
         self.peers
@@ -548,7 +548,7 @@ impl Peers {
             .ok_or(PortError::Unreachable(node.0))
     }
 
-    /// Whether a node answered a ping lately.
+    /// Whether the node responded to a recent ping. This node always counts as alive.
     pub(crate) fn alive(&self, node: NodeId) -> bool {
         let now = self.clocks.mono();
         let until = self
@@ -565,7 +565,7 @@ async fn keep_pinging(peer: Peer, clocks: Arc<Clocks>) {
         if let Err(error) = peer.ping(&clocks).await {
             tracing::debug!(node = peer.node.0, %error, "no clock readings from a node");
         }
-        // A broken connection may be mended at once; if not, it isn't alive, however long it might have been silent.
+        // Allow time for one reconnect. After that the peer is down, even if its last pong granted a longer timeout.
         let soon = clocks.mono() + CONNECT.as_micros() as u64;
         peer.alive_until.fetch_min(soon, Ordering::Relaxed);
         tokio::time::sleep(PING).await;

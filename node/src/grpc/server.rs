@@ -1,7 +1,7 @@
-//! The serving side of `shard/v1` and `cluster/v1`: hands calls to this node's shards and writes their answers.
+//! The gRPC servers of `shard/v1` and `cluster/v1`, which delegate to the backends in `local`.
 //!
-//! A command stream is one task: it stamps each command's arrival by polling it at once, keeps as many under way as the
-//! bound allows and says `Busy` beyond it. It never stops reading: a command that waits in a socket has no stamp yet.
+//! One task serves each command stream. It polls each command as soon as it is read, which timestamps its arrival.
+//! Above the in-flight limit it replies `Busy` but keeps reading, because an unread command has no timestamp yet.
 
 use super::local::{Chatroom, Local, Operated};
 use super::{LEADER, Limits, REST, frames, trace};
@@ -23,21 +23,21 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument as _;
 
-/// Reply batches that wait for the transport. A peer that doesn't read its replies stops being read.
+/// Reply batches queued for the transport. This applies backpressure to a peer that does not read its replies.
 const REPLIES_MAX: usize = 16;
-/// Replies in one batch.
+/// Maximum completed replies collected into one batch.
 const BATCH_MAX: usize = 256;
-/// Events, ids or pieces of work in one answer.
+/// Maximum events, ids or jobs per response.
 const EVENTS_MAX: u32 = 1_000;
 
-/// Serves this node's shards.
+/// Implements `shard.v1.Shards` for this node's replicas.
 pub(crate) struct ShardsService {
     local: Arc<dyn Local>,
     limits: Limits,
 }
 
 impl ShardsService {
-    /// Over these shards.
+    /// Creates the service on top of `local`.
     pub(crate) fn new(local: Arc<dyn Local>, limits: Limits) -> ShardsService {
         ShardsService { local, limits }
     }
@@ -195,7 +195,7 @@ impl Shards for ShardsService {
                 let n = ping?.n;
                 let readings = match local.at_rest() {
                     None => local.readings().iter().map(frames::reading_to).collect(),
-                    // Held back until there may be something to read; a reading now would be one of long after the question.
+                    // Long poll. The pong carries no readings, because its long RTT would make them imprecise.
                     Some(mut woken) => {
                         let _ = tokio::time::timeout(rest, woken.changed()).await;
                         Vec::new()
@@ -208,7 +208,7 @@ impl Shards for ShardsService {
     }
 }
 
-/// One peer's commands, until it goes.
+/// Serves one peer's command stream until it closes.
 async fn commands(
     local: Arc<dyn Local>,
     mut batches: Streaming<pb::CommandBatch>,
@@ -236,7 +236,7 @@ async fn commands(
             }
             Some(reply) = under_way.next() => {
                 replies.push(reply);
-                // Entries that are landing now answer with this one: one frame, one write.
+                // Yield, so that commands that complete at the same time share this batch and its write.
                 tokio::task::yield_now().await;
                 while replies.len() < BATCH_MAX {
                     match futures_util::FutureExt::now_or_never(under_way.next()) {
@@ -255,7 +255,7 @@ async fn commands(
             }
         }
     }
-    // The sender closed its half: what is under way is still answered.
+    // The peer half-closed the stream. Still reply to the commands in flight.
     while let Some(reply) = under_way.next().await {
         if out.send(Ok(pb::ReplyBatch { replies: vec![reply] })).await.is_err() {
             break;
@@ -277,7 +277,7 @@ async fn judge(local: Arc<dyn Local>, frame: pb::CommandFrame) -> pb::ReplyFrame
                 local.submit(shard, epoch, command).instrument(span).await
             }
         }
-        // Certainly not judged, and it never will be: but only a newer peer can have sent it, so it may ask elsewhere.
+        // The command was definitely not applied. Only a newer peer can have sent it, and it may try another node.
         Some(Err(error)) => {
             tracing::error!(%error, "a peer sent a command that can't be read");
             Reply::NotJudged
@@ -287,7 +287,7 @@ async fn judge(local: Arc<dyn Local>, frame: pb::CommandFrame) -> pb::ReplyFrame
     frames::reply_to(frame.correlation, &reply)
 }
 
-/// Serves chat of the auctions that this node leads.
+/// Implements `shard.v1.Chats` for the auctions that this node leads.
 pub(crate) struct ChatsService(pub(crate) Arc<dyn Chatroom>);
 
 #[async_trait]
@@ -366,11 +366,11 @@ impl Chats for ChatsService {
     }
 }
 
-/// Serves an operator's calls.
+/// Implements `cluster.v1.Cluster`: node status, and the demo's stop call.
 pub(crate) struct ClusterService {
     /// This node.
     pub(crate) me: NodeId,
-    /// What does it.
+    /// The admin backend.
     pub(crate) node: Arc<dyn Operated>,
 }
 

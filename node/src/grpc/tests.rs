@@ -1,4 +1,4 @@
-//! Two ends over a real socket, with a scripted node behind the server: what the wire does to answers, bounds and breaks.
+//! Tests the client and server over a real socket with a scripted backend: replies, limits and disconnects.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
@@ -25,10 +25,10 @@ use tokio_stream::wrappers::TcpListenerStream;
 
 const OTHER: NodeId = NodeId(2);
 
-/// Answers by the auction's name: `ok`, `low`, `leader` (not me), `slow` (when `gate` opens), `gone` (no such auction).
+/// A backend whose reply depends on the auction id, such as `ok`, `low` or `leader`. `slow` waits for `gate`.
 struct Scripted {
     gate: Semaphore,
-    /// Its clock goes from 7,000 since then.
+    /// The shard clock reads 7,000 ms at this instant.
     began: Instant,
     rests: AtomicBool,
     woken: watch::Sender<u64>,
@@ -123,7 +123,7 @@ impl Local for Scripted {
         let items = (from + 1..=5).map(|seq| FeedItem::Event(Arc::new(event(seq))));
         Ok(futures_util::stream::iter(items).boxed())
     }
-    /// As many as are asked for; each says what was sought.
+    /// Returns `limit` jobs that each echo the query.
     fn jobs(&self, sought: &Sought, limit: usize) -> Vec<Job> {
         let good = |n: usize| Good {
             id: id(&format!("g{n}")),
@@ -176,12 +176,12 @@ fn event(seq: u64) -> Event {
     }
 }
 
-/// A node behind a real socket, and the peers of another that knows it.
+/// A server on a real socket, and the peer pool of a client node.
 struct Pair {
     peers: Arc<Peers>,
     clocks: Arc<Clocks>,
     node: Arc<Scripted>,
-    /// A runtime of its own, so that ending it ends every connection, as the end of a process does.
+    /// The server's own runtime. Shutting it down closes all connections, like a process exit.
     server: Option<Runtime>,
     _map: watch::Sender<Arc<ClusterMap>>,
 }
@@ -285,7 +285,7 @@ async fn a_slow_command_holds_back_no_other_and_the_bound_says_busy() {
     let pair = pair(4).await;
     let slow = futures_util::future::join_all((0..4).map(|_| pair.submit("slow")));
     tokio::pin!(slow);
-    // All four are on their way; the fifth finds no room, at one end or the other.
+    // With four commands in flight, either the client or the server rejects a fifth.
     assert!(futures_util::poll!(&mut slow).is_pending());
     loop {
         assert!(futures_util::poll!(&mut slow).is_pending());
@@ -366,7 +366,7 @@ async fn clocks_are_heard_by_pings() {
     assert!(pair.peers.alive(OTHER) && pair.peers.alive(NodeId(1)) && !pair.peers.alive(NodeId(9)));
 }
 
-/// A node on which all shards rest holds its answers back: no clock is read there, and it counts as alive all the same.
+/// A quiesced node delays its pongs. It reports no clocks, but still counts as alive.
 #[tokio::test]
 async fn a_node_at_rest_is_heard_again_when_it_wakes() {
     let pair = pair(64).await;
@@ -390,7 +390,7 @@ async fn a_node_at_rest_is_heard_again_when_it_wakes() {
     }
 }
 
-/// However long a node at rest may be silent: once its connection is broken and stays so, it doesn't count as alive.
+/// The longer liveness timeout of a quiesced node must not hide a broken connection.
 #[tokio::test]
 async fn a_node_at_rest_that_dies_is_not_alive() {
     let mut pair = pair(64).await;

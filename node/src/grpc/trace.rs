@@ -1,6 +1,6 @@
-//! Trace context across nodes: the W3C `traceparent` of whoever is asking, only when that trace is sampled.
+//! Propagates trace context between nodes as a W3C `traceparent`, for sampled traces only.
 //!
-//! Most bids are not: they then carry nothing and open no span at the other side.
+//! Most bids are not sampled. They carry no context and open no span on the receiving node.
 
 use opentelemetry::trace::{SpanContext, SpanId, TraceContextExt as _, TraceFlags, TraceId, TraceState};
 use tracing::Span;
@@ -18,7 +18,7 @@ pub(super) fn current() -> String {
     }
 }
 
-/// Makes `span` a child of the sender's. What can't be read is no parent.
+/// Makes `span` a child of the sender's span. A malformed `traceparent` is ignored.
 pub(super) fn adopt(span: &Span, traceparent: &str) {
     if let Some(remote) = parse(traceparent) {
         let _ = span.set_parent(opentelemetry::Context::new().with_remote_span_context(remote));

@@ -1,14 +1,14 @@
-//! Recordings of sellers' streams: where this node puts and reads them.
+//! Storage for recordings of sellers' streams, as fMP4 segments with a manifest.
 //!
 //! ```text
-//!   sfu --RecordingStore::put--> Store: a folder or a bucket --of, file--> edge
-//!                         ^-- sweep: ends what a crash left open, deletes what is old
+//!   sfu --RecordingStore::put--> Store: a directory or a bucket --of, file--> edge
+//!                         ^-- sweep: finalizes recordings after a crash, deletes expired ones
 //!
-//!   PLACE/AUCTION/STREAM/manifest.json  init-0.mp4  000001.m4s …
+//!   LOCATION/AUCTION/STREAM/manifest.json  init-0.mp4  000001.m4s …
 //! ```
 //!
-//! Recordings are a side service: a disk that gets full is left to the log of bids (`media.record_free_bytes`), and a store that
-//! is away costs pictures, never a bid.
+//! Recording is best effort. It stops on a nearly full disk, to leave space for the WAL (`media.record_free_bytes`). An
+//! unavailable store loses video, but never a bid.
 
 mod store;
 mod sweep;

@@ -1,4 +1,4 @@
-//! One place for recordings: files put by the media plane, read by the edge.
+//! The object store for recordings. The media plane writes to it, and the edge reads from it.
 
 use crate::objects::{self, OpenError};
 use async_trait::async_trait;
@@ -13,44 +13,44 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Recordings of one auction that are shown; those of a seller whose stream broke more often are stored all the same.
+/// Maximum recordings listed per auction. Any further ones are still stored.
 const STREAMS_MAX: usize = 256;
-/// Manifests that are read at once.
+/// Maximum concurrent manifest reads.
 const AT_ONCE: usize = 8;
-/// Largest manifest: a day of segments has some 6 MB.
+/// Maximum size of a manifest. A day of segments needs about 6 MB.
 const MANIFEST_MAX: u64 = 32 << 20;
 
-/// Where recordings lie.
+/// A storage location for recordings.
 #[derive(Debug)]
 pub(crate) struct Store {
     pub(super) store: Arc<dyn ObjectStore>,
     pub(super) prefix: Path,
-    /// The folder, where it is one, and the room that must stay on its disk.
+    /// For a local directory: its path, and the free space to leave on its disk, in bytes.
     folder: Option<(PathBuf, u64)>,
 }
 
 impl Store {
-    /// By URL, as `objects::open` reads it.
+    /// Opens the location at `url`. See `objects::open` for the syntax.
     pub(crate) fn open(url: &str, free: u64) -> Result<Store, OpenError> {
         let (store, prefix) = objects::open(url)?;
         let folder = url.strip_prefix("file://").map(|folder| (folder.into(), free));
         Ok(Store { store, prefix, folder })
     }
 
-    /// Names have no folders in them: what looks like one is escaped.
+    /// Builds an object path. Separators inside a part are escaped, which prevents path traversal.
     pub(super) fn path<'a>(&self, parts: impl IntoIterator<Item = &'a str>) -> Path {
         parts
             .into_iter()
             .fold(self.prefix.clone(), |path, part| path.join(part))
     }
 
-    /// The folders in a folder.
+    /// Lists the subdirectories of `within`.
     pub(super) async fn folders(&self, within: &Path) -> object_store::Result<Vec<Path>> {
         let within = (!within.as_ref().is_empty()).then_some(within);
         Ok(self.store.list_with_delimiter(within).await?.common_prefixes)
     }
 
-    /// A recording's manifest. None: there is none, or none that can be read here, which is told.
+    /// Reads a recording's manifest. Returns `None` if it is missing, or if it is unreadable, which is logged.
     pub(super) async fn manifest(&self, folder: &Path) -> object_store::Result<Option<Manifest>> {
         let got = match self.store.get(&folder.clone().join(MANIFEST)).await {
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
@@ -91,7 +91,7 @@ impl Store {
         Ok(all)
     }
 
-    /// A part of a file, as it is read.
+    /// Streams a byte range of a recording's file.
     pub(crate) async fn file(
         &self,
         [auction, stream, name]: [&str; 3],

@@ -1,8 +1,8 @@
-//! What a store of recordings needs now and then: what a crash left open is ended; what is old goes, and what a draft left
-//! that is deleted.
+//! Periodic cleanup of recordings: finalizes those left open by a crash, and deletes expired ones and those of deleted
+//! drafts.
 //!
-//! Only the node that recorded ends a recording, when it runs again: another one can't know whether it still does. Whoever
-//! comes first deletes.
+//! Only the node that made a recording finalizes it, after a restart, because other nodes cannot tell whether it is
+//! still being written. Any node may delete a recording.
 
 use super::Store;
 use futures_util::TryStreamExt as _;
@@ -12,16 +12,16 @@ use sfu::record::MANIFEST;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Between two sweeps.
+/// Sweep interval.
 const EVERY: Duration = Duration::from_secs(6 * 3_600);
 const DAY_MS: u64 = 24 * 3_600_000;
 
-/// What a sweep did.
+/// The result of one sweep.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Swept {
-    /// Recordings that a crash had left open.
+    /// Recordings finalized after a crash.
     pub(super) ended: usize,
-    /// Recordings that were too old, or of drafts that are deleted.
+    /// Recordings deleted because they expired or their draft was deleted.
     pub(super) deleted: usize,
 }
 
@@ -30,8 +30,8 @@ fn now_ms() -> u64 {
     since.as_millis() as u64
 }
 
-/// Sweeps when the node starts, and then a few times a day. `days`: how long recordings are kept; 0: for ever.
-/// `is_deleted`: whether an auction was a draft that is deleted.
+/// Sweeps at startup and then periodically. `days` is the retention period, and 0 keeps recordings forever.
+/// `is_deleted` returns whether an auction is a deleted draft.
 pub(crate) async fn keep_tidy<F: Future<Output = bool>>(
     store: Arc<Store>,
     node: u64,
@@ -57,8 +57,8 @@ pub(crate) async fn keep_tidy<F: Future<Output = bool>>(
 }
 
 impl Store {
-    /// Ends recordings of `node` that began before `started_ms` and are still open; deletes those that ended before
-    /// `oldest_ms`.
+    /// Finalizes the open recordings of `node` that began before `started_ms`, and deletes all recordings that were
+    /// last written before `oldest_ms`.
     pub(super) async fn sweep(
         &self,
         node: u64,
@@ -81,7 +81,7 @@ impl Store {
         Ok(swept)
     }
 
-    /// Deletes all recordings of the auctions of which `is_deleted` says so; how many.
+    /// Deletes the recordings of all auctions for which `is_deleted` is true, and returns their number.
     pub(super) async fn forget<F: Future<Output = bool>>(
         &self,
         is_deleted: impl Fn(String) -> F,
@@ -99,7 +99,7 @@ impl Store {
         Ok(deleted)
     }
 
-    /// Ends a recording, if this node left it open in an earlier life.
+    /// Finalizes a recording if an earlier run of this node left it open.
     async fn end(&self, recording: &Path, node: u64, started_ms: u64) -> object_store::Result<bool> {
         let Some(mut manifest) = self.manifest(recording).await? else {
             return Ok(false);
@@ -118,7 +118,7 @@ impl Store {
         Ok(true)
     }
 
-    /// Whether nothing was put there since. One without a manifest is as old as its newest file.
+    /// Whether the recording was last written before `than_ms`. Without a manifest, its newest file decides.
     async fn is_older(&self, recording: &Path, than_ms: u64) -> object_store::Result<bool> {
         let older =
             |file: &ObjectMeta| u64::try_from(file.last_modified.timestamp_millis()).is_ok_and(|ms| ms < than_ms);
@@ -132,7 +132,7 @@ impl Store {
         }
     }
 
-    /// The manifest goes last: what breaks off in between is found again.
+    /// Deletes the manifest last, so that the next sweep resumes an interrupted deletion.
     async fn delete(&self, recording: &Path) -> object_store::Result<()> {
         let files: Vec<ObjectMeta> = self.store.list(Some(recording)).try_collect().await?;
         let (manifest, files): (Vec<ObjectMeta>, Vec<ObjectMeta>) = files
@@ -140,7 +140,7 @@ impl Store {
             .partition(|file| file.location.filename() == Some(MANIFEST));
         for file in files.into_iter().chain(manifest) {
             match self.store.delete(&file.location).await {
-                // Another node was faster.
+                // Another node may have deleted it first.
                 Ok(()) | Err(object_store::Error::NotFound { .. }) => {}
                 Err(error) => return Err(error),
             }

@@ -1,4 +1,4 @@
-//! A store in a folder: what is put is read, what a crash left is ended, what is old goes.
+//! Tests the recording store in a temporary directory: reads, crash recovery and retention.
 #![allow(clippy::unwrap_used)]
 
 use super::Store;
@@ -20,7 +20,7 @@ fn place(free: u64) -> Place {
     Place { _dir: dir, store }
 }
 
-/// A recording of one piece that begins at a wall second.
+/// The manifest of a recording with one segment that starts at Unix time `start_s`.
 fn manifest(node: u64, stream: &str, complete: bool, start_s: u64) -> Bytes {
     let piece = json!({"name": "000001.m4s", "init": 0, "start_us": start_s * 1_000_000, "duration_us": 1, "bytes": 5,
         "sha256": "", "lossy": false, "missing": false});
@@ -48,7 +48,7 @@ async fn what_is_put_is_read_oldest_first() {
             .await
             .unwrap();
     }
-    // One that nobody can read hides no other.
+    // A corrupt manifest must not hide the other recordings.
     store.put("lamp/c/manifest.json", "{".into()).await.unwrap();
     let streams: Vec<String> = kept(&store).await.into_iter().map(|one| one.stream).collect();
     assert_eq!(streams, ["b", "a"]);
@@ -79,7 +79,7 @@ async fn a_disk_keeps_its_room_for_the_log() {
 #[tokio::test]
 async fn a_sweep_ends_what_this_node_left_open_and_nothing_else() {
     let Place { store, _dir } = place(0);
-    // stream, node, complete, wall second of its beginning; this node is 1 and started at second 100.
+    // (stream, node, complete, start time in seconds). This is node 1, which started at second 100.
     for (stream, node, complete, start_s) in [
         ("crashed", 1, false, 50),
         ("whole", 1, true, 50),

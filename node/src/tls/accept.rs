@@ -1,12 +1,11 @@
-//! Connections that come in: each is taken, shaken hands with beside the others, and handed to the gRPC server with the
-//! name of who called.
+//! Accepts gRPC connections, performs the TLS handshake, and passes them to tonic with the client's identity.
 //!
 //! ```text
 //!   listener --accept--> handshake (at most `HANDSHAKES`, each within `PATIENCE`) --> queue --> tonic
 //! ```
 //!
-//! A handshake has a task of its own: somebody who connects and says nothing holds up nobody. Beyond the bound new
-//! connections wait in the kernel's queue.
+//! Each handshake has its own task, so that a silent client does not block others. At the concurrency limit, new
+//! connections wait in the kernel's accept backlog.
 
 use super::fault::{self, TlsFault};
 use super::lifetime::Lifetime;
@@ -24,23 +23,23 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
-/// Handshakes at once.
+/// Maximum concurrent handshakes.
 const HANDSHAKES: usize = 128;
-/// Longest handshake.
+/// Handshake timeout.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Connections that wait for the server.
+/// Established connections queued for the server.
 const READY_MAX: usize = 64;
-/// After the listener failed (too many open files, mostly).
+/// Retry delay after an accept error, usually "too many open files".
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// Who is at the other end, in the extensions of every request.
+/// The client of a connection, available in the extensions of every request.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
-    /// By its certificate; none: this node doesn't speak TLS.
+    /// The identity in the client certificate, or `None` if TLS is disabled.
     pub(crate) identity: Option<Identity>,
 }
 
-/// One connection.
+/// An accepted connection, plaintext or TLS.
 pub(crate) struct Conn {
     io: Io,
     caller: Caller,
@@ -58,13 +57,13 @@ impl Connected for Conn {
     }
 }
 
-/// All connections of a listener; dropping it stops listening.
+/// The stream of a listener's established connections. Dropping it closes the listener.
 pub(crate) struct Incoming {
     ready: mpsc::Receiver<Conn>,
 }
 
 impl Incoming {
-    /// Takes connections from now on; with `tls`, only from those whom the authority knows.
+    /// Starts accepting connections. With `tls`, clients need a certificate from the cluster's CA.
     pub(crate) fn of(listener: TcpListener, tls: Option<Tls>) -> Incoming {
         let (out, ready) = mpsc::channel(READY_MAX);
         tokio::spawn(async move {
@@ -90,7 +89,7 @@ async fn accept(listener: TcpListener, tls: Option<Tls>, out: mpsc::Sender<Conn>
         };
         match listener.accept().await {
             Ok((stream, from)) => {
-                // An answer of a few bytes must not wait for an acknowledgement of the last one.
+                // Disable Nagle's algorithm, so that a small response does not wait for the previous ACK.
                 let _ = stream.set_nodelay(true);
                 tokio::spawn(greet(stream, from, tls.clone(), out.clone(), permit));
             }
@@ -120,7 +119,7 @@ async fn greet(
         },
     };
     match greeted {
-        // A server that has ended takes nobody.
+        // The send fails only if the server has stopped.
         Ok(conn) => drop(out.send(conn).await),
         Err(fault) => {
             crate::metrics::tls_failed("accept", fault.code);
@@ -208,7 +207,7 @@ mod tests {
     use super::*;
     use futures_util::StreamExt as _;
 
-    /// The server's own `tcp_nodelay` counts only for listeners that it binds itself; ours are bound before.
+    /// Tonic's `tcp_nodelay` applies only to listeners that tonic binds itself, and ours are bound earlier.
     #[tokio::test]
     async fn answers_to_other_nodes_are_sent_at_once() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,11 +1,11 @@
-//! Connections that go out: a tonic connector that shakes hands with what is loaded at that moment.
+//! Outgoing gRPC connections: a tonic connector that uses the currently loaded certificates for each handshake.
 //!
-//! The certificate must be that of the node that is meant, wherever the address leads; who doesn't know the number of the
-//! node that it calls (a node that joins, an operator) is content with any node of the cluster.
+//! The server certificate must name the intended node, whatever the address resolves to. A client that does not know
+//! the node id (a joining node or an operator) accepts any node of the cluster.
 //!
-//! With TLS 1.3 a client learns that *its own* certificate was refused only from the first bytes that it reads. An HTTP/2 server
-//! speaks first (its settings), so a connection is called good when something of that has come: else every call on it would
-//! fail with the bare news that it broke.
+//! In TLS 1.3 a client learns that its own certificate was rejected only on its first read. An HTTP/2 server sends its
+//! SETTINGS frame unprompted, so the connector waits for the first bytes. Otherwise a rejection would surface only as a
+//! broken connection on every call.
 
 use super::fault;
 use super::lifetime::Lifetime;
@@ -23,7 +23,7 @@ use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::{Service as _, service_fn};
 
-/// A channel to a node: over TLS if this process has any. `node`: which one it must be.
+/// Creates a lazily connected channel, with TLS if `tls` is given. `node` is the id that the server must prove.
 pub(crate) fn channel(tls: Option<&Tls>, node: Option<u64>, endpoint: &Endpoint) -> Channel {
     match tls {
         None => endpoint.connect_lazy(),
@@ -65,7 +65,7 @@ async fn connect_tcp(to: &Uri, default_port: u16) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// Like `channel`, but connected: for whoever calls once and wants to know why it doesn't work.
+/// Like `channel`, but connects now and accepts any node. For one-off callers that need the connection error.
 pub(crate) async fn connect(tls: Option<&Tls>, endpoint: &Endpoint) -> Result<Channel, tonic::transport::Error> {
     match tls {
         None => endpoint.connect().await,
@@ -115,7 +115,7 @@ impl Connector {
         let connector = TlsConnector::from(ours.client.clone());
         let shaken = connector.connect(name, stream).await;
         let shaken = shaken.map_err(|error| {
-            // Who doesn't speak TLS hangs up on a greeting that it can't read.
+            // A plaintext server closes the connection when it receives a TLS handshake.
             let plain = || TlsFault::new("tls_plain", format!("no handshake: {error}"));
             io::Error::new(error.kind(), fault::of_io(&error).unwrap_or_else(plain))
         })?;
@@ -138,7 +138,7 @@ impl Connector {
     }
 }
 
-/// A stream whose errors carry their code, and that ends with its certificates.
+/// A TLS stream that adds codes to its errors, and fails reads once its `Lifetime` expires.
 pub(crate) struct Coded {
     stream: BufReader<TlsStream<TcpStream>>,
     lifetime: Lifetime,

@@ -1,22 +1,22 @@
-//! What can be wrong with a certificate or a handshake: one code each, with a line for the operator.
+//! Certificate and handshake errors, each with a stable code for operators.
 //!
-//! | code | what it means | what to do |
+//! | code | meaning | remedy |
 //! |---|---|---|
-//! | `tls_file` | a file can't be read, or holds something else | look at `tls.*` |
-//! | `tls_key_mismatch` | the key isn't the certificate's | both files must be of one issue |
-//! | `tls_expired` | over | issue a new one |
-//! | `tls_not_yet_valid` | begins later | look at the clocks of both machines |
-//! | `tls_unknown_ca` | not signed by the cluster's authority | was it issued by another cluster's? |
-//! | `tls_wrong_name` | good, but another node's | the address leads to another node, or the files are mixed up |
-//! | `tls_nobody` | good, but names no node or person | issue it by `rushroom node cert` |
-//! | `tls_no_certificate` | the caller shows none | give it one |
-//! | `tls_plain` | the other end doesn't speak TLS | set `tls.*` on both |
-//! | `tls_bad_certificate` | unreadable, a bad signature, not meant for this use | issue a new one |
-//! | `tls_handshake` | anything else | the text says |
+//! | `tls_file` | a file is unreadable or has the wrong content | check `tls.*` |
+//! | `tls_key_mismatch` | the key does not match the certificate | use files that were issued together |
+//! | `tls_expired` | the certificate has expired | issue a new one |
+//! | `tls_not_yet_valid` | its validity has not begun | check the clocks of both machines |
+//! | `tls_unknown_ca` | not signed by the cluster's CA | check whether another cluster issued it |
+//! | `tls_wrong_name` | valid, but for another node | check the address, and for swapped files |
+//! | `tls_nobody` | valid, but names no single node or person | issue it with `rushroom node cert` |
+//! | `tls_no_certificate` | the client presented no certificate | configure one |
+//! | `tls_plain` | the peer does not use TLS | set `tls.*` on both ends |
+//! | `tls_bad_certificate` | malformed, bad signature or wrong key usage | issue a new one |
+//! | `tls_handshake` | any other failure | see the message |
 
 use rustls::{AlertDescription, CertificateError, Error};
 
-/// All of them.
+/// All error codes.
 pub(crate) const CODES: [&str; 11] = [
     "tls_file",
     "tls_key_mismatch",
@@ -31,7 +31,7 @@ pub(crate) const CODES: [&str; 11] = [
     "tls_handshake",
 ];
 
-/// Why a certificate isn't taken, or a connection didn't come about.
+/// A TLS error: a rejected certificate or a failed handshake.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("[{code}] {what}")]
 pub(crate) struct TlsFault {
@@ -58,7 +58,7 @@ fn of_certificate(error: &CertificateError) -> &'static str {
     }
 }
 
-/// What the other end says of us.
+/// The error code for a TLS alert from the peer.
 fn of_alert(alert: AlertDescription) -> &'static str {
     match alert {
         AlertDescription::CertificateExpired => "tls_expired",
@@ -86,7 +86,7 @@ impl From<&Error> for TlsFault {
     }
 }
 
-/// What an I/O error of a TLS stream is about; none: not about TLS.
+/// Extracts the TLS error from an I/O error, if it wraps one.
 pub(super) fn of_io(error: &std::io::Error) -> Option<TlsFault> {
     let inner = error.get_ref()?;
     if let Some(fault) = inner.downcast_ref::<TlsFault>() {
@@ -95,7 +95,7 @@ pub(super) fn of_io(error: &std::io::Error) -> Option<TlsFault> {
     inner.downcast_ref::<Error>().map(TlsFault::from)
 }
 
-/// The same error with its code in front, if it is about TLS.
+/// Prefixes a TLS error with its code. Other I/O errors are returned unchanged.
 pub(super) fn coded(error: std::io::Error) -> std::io::Error {
     match of_io(&error) {
         Some(fault) => std::io::Error::new(error.kind(), fault),

@@ -1,18 +1,18 @@
-//! Who may call what: one table over the paths of all services, before any of them sees the request.
+//! Role-based authorization of gRPC calls: a tower layer that checks the client certificate against one table.
 //!
 //! | service | nodes | operators | auditors |
 //! |---|---|---|---|
 //! | raft, moves, shards, chats, relay | yes | | |
-//! | `Admin`: looking | yes | yes | yes |
-//! | `Admin`: acting | joining only, itself (`admin::service`) | yes | |
-//! | `Admin.Image` (all of a shard, hidden maxima too), `Admin.Refound` | | yes | |
-//! | `Cluster.Status` | yes | yes | yes |
+//! | `Admin` reads, `Cluster.Status` | yes | yes | yes |
+//! | `Admin.Change` | own join or address only (`admin::service`) | yes | |
+//! | `Admin.Image` (a whole shard, with hidden maximum bids), `Admin.Refound`, `Admin.Transfer` | | yes | |
 //! | `Cluster.Stop` (demo) | yes | yes | |
 //!
-//! What isn't in the table is refused: a service that is added must say whom it is for. Without TLS nobody is anybody, and
-//! everything is allowed: that is for loopback (`grpc.allow_plaintext` says otherwise, loudly).
+//! Paths that are not in the table are denied, so a new service must declare its roles. Without TLS there are no
+//! identities and every call is allowed, which is why plaintext beyond loopback requires `grpc.allow_plaintext`.
 //!
-//! A node's number goes with the request (`raft_store::Speaker`, `sfu::CallerNode`): whoever serves it can tell whose word it is.
+//! A calling node's id is added to the request (`raft_store::Speaker`, `sfu::CallerNode`), so that handlers can
+//! authenticate the sender.
 
 use super::{Caller, Identity};
 use std::future::{Ready, ready};
@@ -44,7 +44,7 @@ const ACT: May = May {
     auditors: false,
 };
 
-/// Longest match first where one begins another.
+/// Path prefixes and the roles allowed to call them. The first match wins, so longer prefixes must come first.
 const TABLE: &[(&str, May)] = &[
     ("/rushroom.raft.v1.Raft/", NODES),
     ("/rushroom.cluster.v1.Moves/", NODES),
@@ -83,7 +83,7 @@ const TABLE: &[(&str, May)] = &[
     ),
 ];
 
-/// Whether somebody may call a path; why not.
+/// Checks that `identity` may call `path`. The error is the message for the client.
 fn may(identity: Option<&Identity>, path: &str) -> Result<(), String> {
     let Some(identity) = identity else { return Ok(()) };
     let may = TABLE
@@ -101,7 +101,7 @@ fn may(identity: Option<&Identity>, path: &str) -> Result<(), String> {
     Err(format!("[not_allowed] {identity} may not call {path}"))
 }
 
-/// Puts the table before a server's services.
+/// The authorization layer for the gRPC server.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct GateLayer;
 
@@ -112,7 +112,7 @@ impl<S> tower::Layer<S> for GateLayer {
     }
 }
 
-/// See `GateLayer`.
+/// The service that `GateLayer` creates.
 #[derive(Clone)]
 pub(crate) struct Gate<S> {
     inner: S,
@@ -156,7 +156,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::{Identity, TABLE, may};
 
-    /// A call that is added to a service must say whom it is for, or nobody may make it.
+    /// Every RPC in the proto files needs a table entry, or it is denied to all clients.
     #[test]
     fn every_call_of_every_service_is_in_the_table() {
         let protos = concat!(env!("CARGO_MANIFEST_DIR"), "/../proto/rushroom");

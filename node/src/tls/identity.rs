@@ -1,29 +1,29 @@
-//! Who a certificate speaks for, and how that is written in it.
+//! The identity of a certificate's holder, and its encoding as subject alternative names (SANs).
 //!
-//! | holder | in the certificate |
+//! | holder | SANs |
 //! |---|---|
-//! | node 3 | DNS `node-3.rushroom.internal`, and `node.rushroom.internal` for those who don't know its number yet |
+//! | node 3 | DNS `node-3.rushroom.internal`, and `node.rushroom.internal` for clients that do not know its id |
 //! | the operator alice | URI `rushroom:operator:alice` |
 //! | the auditor bob | URI `rushroom:auditor:bob` |
 //!
-//! One holder per certificate: one that speaks for two is refused, since nobody could say who called.
+//! A certificate with two identities is rejected, because the caller would be ambiguous.
 
 use super::fault::TlsFault;
 use rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate};
 
 const DOMAIN: &str = "rushroom.internal";
-/// Longest name of a person.
+/// Maximum length of an operator's or auditor's name.
 const NAME_MAX: usize = 64;
 
-/// Who.
+/// An authenticated principal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Identity {
     /// A node, by its id.
     Node(u64),
-    /// Someone who may change the cluster.
+    /// A person who may change the cluster.
     Operator(String),
-    /// Someone who may look.
+    /// A person with read-only access.
     Auditor(String),
 }
 
@@ -37,13 +37,13 @@ impl std::fmt::Display for Identity {
     }
 }
 
-/// The DNS name of a node; of any node without a number.
+/// The DNS name of a node. `None` gives the name that all nodes share.
 pub(super) fn dns(node: Option<u64>) -> String {
     node.map_or_else(|| format!("node.{DOMAIN}"), |id| format!("node-{id}.{DOMAIN}"))
 }
 
 impl Identity {
-    /// A person's name that may stand in a certificate and in the audit.
+    /// Validates a person's name for use in certificates and the audit log.
     pub(crate) fn name(text: &str) -> Result<String, String> {
         let good = |c: char| c.is_ascii_alphanumeric() || "-_.@+".contains(c);
         if text.is_empty() || text.len() > NAME_MAX || !text.chars().all(good) {
@@ -54,7 +54,7 @@ impl Identity {
         Ok(text.to_owned())
     }
 
-    /// The names that go into its certificate: DNS names, URIs.
+    /// The SANs for this identity: (DNS names, URIs).
     pub(super) fn names(&self) -> (Vec<String>, Vec<String>) {
         match self {
             Identity::Node(id) => (vec![dns(Some(*id)), dns(None)], Vec::new()),
@@ -65,7 +65,7 @@ impl Identity {
 
     fn of_dns(name: &str) -> Option<Identity> {
         let id = name.strip_suffix(DOMAIN)?.strip_suffix('.')?.strip_prefix("node-")?;
-        // One spelling only: `node-03` is nobody.
+        // Accept only the canonical spelling, and not `node-03`.
         let parsed: u64 = id.parse().ok().filter(|id| *id > 0)?;
         (parsed.to_string() == id).then_some(Identity::Node(parsed))
     }
@@ -80,7 +80,7 @@ impl Identity {
         }
     }
 
-    /// Whom a certificate speaks for, and until when (seconds since 1970). Its signature is checked elsewhere.
+    /// Extracts a certificate's identity and its expiry in Unix seconds. Does not verify the signature.
     pub(super) fn of(der: &CertificateDer<'_>) -> Result<(Identity, i64), TlsFault> {
         let bad = |what: String| TlsFault::new("tls_bad_certificate", what);
         let (_, parsed) = X509Certificate::from_der(der).map_err(|error| bad(error.to_string()))?;

@@ -1,4 +1,4 @@
-//! `rushroom node init-ca` and `rushroom node cert`: the cluster's own authority, and what it signs.
+//! `rushroom node init-ca` and `rushroom node cert`: creates the cluster's private CA and issues certificates.
 //!
 //! ```text
 //!   init-ca --out DIR                  ca.crt  ca.key (0600; keep it off the nodes)
@@ -6,8 +6,8 @@
 //!   cert --ca DIR --operator alice …   ca.crt  operator-alice.crt  operator-alice.key
 //! ```
 //!
-//! Files are written whole under another name and renamed, the key before the certificate: a node that looks in between
-//! finds a key that doesn't fit, keeps what it has, and looks again. An authority is never overwritten.
+//! Each file is replaced atomically, the key before the certificate. A node that reloads in between finds a mismatched
+//! key, keeps its current pair, and retries. An existing CA is never overwritten.
 
 use super::identity::Identity;
 use anyhow::{Context as _, Result, bail, ensure};
@@ -20,7 +20,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use time::{Duration, OffsetDateTime};
 
-/// Clocks of machines differ: what is issued is good from a little while ago.
+/// Certificates are backdated by this much, to tolerate clock skew.
 const SKEW: Duration = Duration::minutes(10);
 
 /// Certificates of the cluster.
@@ -68,7 +68,7 @@ struct Whom {
     auditor: Option<String>,
 }
 
-/// Does what was asked; returns what to print.
+/// Runs the subcommand and returns its output.
 pub(crate) fn issue(what: &Issue) -> Result<String> {
     match what {
         Issue::InitCa { out, days } => {
@@ -98,7 +98,7 @@ pub(crate) fn issue(what: &Issue) -> Result<String> {
     }
 }
 
-/// Makes an authority in `out`; refuses where one is.
+/// Creates a CA in `out`. Fails if one exists there.
 pub(crate) fn authority(out: &Path, lasts: Duration) -> Result<()> {
     let (crt, key) = (out.join("ca.crt"), out.join("ca.key"));
     for path in [&crt, &key] {
@@ -119,7 +119,7 @@ pub(crate) fn authority(out: &Path, lasts: Duration) -> Result<()> {
     write(&crt, made.pem().as_bytes(), 0o644)
 }
 
-/// Issues to `whom`, by the authority in `ca`; where its certificate and key lie.
+/// Issues a certificate for `whom` from the CA in `ca`. Returns the paths of the certificate and its key.
 pub(crate) fn certificate(ca: &Path, whom: &Identity, lasts: Duration, out: &Path) -> Result<(PathBuf, PathBuf)> {
     let (dns, uris) = whom.names();
     let read = |name: &str| {
@@ -160,7 +160,7 @@ fn lasting(lasts: Duration) -> Result<CertificateParams> {
     let mut params = CertificateParams::new(Vec::<String>::new())?;
     let now = OffsetDateTime::now_utc();
     (params.not_before, params.not_after) = (now - SKEW, now + lasts);
-    // What is to be over already began before that.
+    // Keep `not_before` earlier than `not_after` when `lasts` is negative, as in tests of expired certificates.
     params.not_before = params.not_before.min(params.not_after - SKEW);
     Ok(params)
 }
@@ -171,7 +171,7 @@ fn named(name: &str) -> DistinguishedName {
     named
 }
 
-/// Writes a file whole or not at all.
+/// Writes a file atomically, through a temporary file and a rename.
 fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
     use std::os::unix::fs::OpenOptionsExt as _;
     let temporary = path.with_extension(format!("{}.new", std::process::id()));

@@ -1,11 +1,11 @@
-//! A connection is as good as the certificates that it began with: when the first of them is over, it ends.
+//! Closes a TLS connection before the first of its two certificates expires.
 //!
-//! Files that were replaced serve from the next handshake on (`Tls`), and a connection between nodes stands for months. So each
-//! has an end of its own: a bit before its certificates', by chance, since certificates that were issued together would else end
-//! all connections of a cluster in the same second. Both ends see to it; calls on their way fail as they do when a wire
-//! breaks, and whoever made them dials anew, with what is loaded by then.
+//! Reloaded certificates apply only to new handshakes, and a connection between nodes can last for months. The deadline
+//! has random jitter, because certificates that were issued together would otherwise end all of a cluster's connections
+//! at once. Both ends enforce it. In-flight calls fail as on any disconnect, and the client reconnects with its current
+//! certificates.
 //!
-//! Deliberately absent: warnings. `rushroom_node_tls_left_days` has an alert.
+//! This module logs no expiry warning. The alert on `rushroom_node_tls_left_days` covers that.
 
 use super::TlsFault;
 use super::load::wall;
@@ -16,16 +16,16 @@ use std::task::Context;
 use std::time::Duration;
 use tokio::time::Sleep;
 
-/// The most by which a connection ends before its certificates.
+/// Maximum jitter: how long before expiry a connection may close.
 const EARLIER_MAX: Duration = Duration::from_secs(3_600);
-/// A timer is set no farther ahead: certificates for a hundred years are none of its business.
+/// Caps the timer for certificates with a very long validity.
 const AHEAD_MAX: Duration = Duration::from_secs(365 * 86_400);
 
-/// Until when a connection may be used.
+/// The deadline of a connection.
 pub(super) struct Lifetime(Pin<Box<Sleep>>);
 
 impl Lifetime {
-    /// Of certificates that end at these times, seconds since 1970.
+    /// Sets the deadline from both certificates' expiry times, in Unix seconds.
     pub(super) fn of(ends: [i64; 2]) -> Lifetime {
         let end = u64::try_from(ends[0].min(ends[1])).unwrap_or_default();
         let left = Duration::from_secs(end).saturating_sub(wall());
@@ -33,7 +33,7 @@ impl Lifetime {
         Lifetime(Box::pin(tokio::time::sleep((left - earlier).min(AHEAD_MAX))))
     }
 
-    /// An error once it is over; else wakes whoever reads when it will be.
+    /// Fails if the deadline has passed. Otherwise registers the waker to fire at the deadline.
     pub(super) fn check(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         if self.0.as_mut().poll(cx).is_pending() {
             return Ok(());

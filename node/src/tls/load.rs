@@ -1,4 +1,4 @@
-//! The three files as they are now, checked as a whole before anyone uses them.
+//! Loads the CA, certificate and key files, validates them together, and builds the rustls configurations.
 
 use super::fault::TlsFault;
 use super::identity::Identity;
@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-/// No certificate of ours is longer.
+/// Maximum size of a PEM file.
 const FILE_MAX: u64 = 1 << 20;
 
-/// Where they lie, and whose the certificate must be.
+/// The paths of the three files, and the node id that the certificate must name, if any.
 pub(super) struct Files {
     pub(super) ca: PathBuf,
     pub(super) cert: PathBuf,
@@ -38,19 +38,19 @@ fn bytes(path: &Path) -> Result<Vec<u8>, TlsFault> {
     std::fs::read(path).map_err(|error| bad(error.to_string()))
 }
 
-/// What the files say.
+/// A validated set of certificates, with the server and client configurations built from it.
 pub(super) struct Loaded {
     pub(super) server: Arc<ServerConfig>,
     pub(super) client: Arc<ClientConfig>,
     pub(super) identity: Identity,
-    /// Seconds since 1970.
+    /// The certificate's expiry in Unix seconds.
     pub(super) not_after: i64,
     ca_not_after: i64,
     of: [Vec<u8>; 3],
 }
 
 impl Loaded {
-    /// Reads and checks.
+    /// Reads and validates the files.
     pub(super) fn read(files: &Files) -> Result<Loaded, TlsFault> {
         let of = files.bytes()?;
         let [ca, cert, key] = &of;
@@ -68,7 +68,7 @@ impl Loaded {
         let mut roots = RootCertStore::empty();
         let mut ca_not_after = i64::MIN;
         for authority in authorities {
-            // Of several the one that lasts longest: the others are on their way out.
+            // Report the latest expiry, because the other CAs are being rotated out.
             ca_not_after = ca_not_after.max(ends(&authority)?);
             roots.add(authority).map_err(|error| TlsFault::from(&error))?;
         }
@@ -83,26 +83,26 @@ impl Loaded {
         })
     }
 
-    /// Whether the files are still the same. Unreadable ones are not.
+    /// Whether the files are unchanged. An unreadable file counts as changed.
     pub(super) fn is_of(&self, files: &Files) -> bool {
         files.bytes().is_ok_and(|now| now == self.of)
     }
 
-    /// Tells how long all this lasts.
+    /// Updates the expiry gauges of the certificate and the CA.
     pub(super) fn measure(&self) {
         let now = wall().as_secs() as i64;
         crate::metrics::tls_left("certificate", self.not_after - now);
         crate::metrics::tls_left("authority", self.ca_not_after - now);
     }
 
-    /// When the certificate ends, for people.
+    /// The certificate's expiry date, for logs.
     pub(super) fn until(&self) -> String {
         time::OffsetDateTime::from_unix_timestamp(self.not_after)
             .map_or_else(|_| self.not_after.to_string(), |at| at.date().to_string())
     }
 }
 
-/// Since 1970, by this machine's clock.
+/// Wall-clock time since the Unix epoch.
 pub(super) fn wall() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
@@ -143,7 +143,7 @@ fn configs(
     let servers = WebPkiServerVerifier::builder_with_provider(roots, provider.clone())
         .build()
         .map_err(build)?;
-    // Our own must stand before the very check that it will meet: expired, or of another authority, it is of no use.
+    // Verify our own certificate as a peer would, to reject one that has expired or is from another CA.
     let (own, between) = (&chain[0], &chain[1..]);
     clients
         .verify_client_cert(own, between, UnixTime::since_unix_epoch(wall()))

@@ -1,27 +1,25 @@
-//! Who is who between nodes: mutual TLS by certificates of the cluster's own authority, replaced without a restart.
+//! Mutual TLS for gRPC, with certificates from the cluster's private CA and rotation without a restart.
 //!
 //! ```text
-//!   files: ca, cert, key --look every few seconds--> Loaded (checked whole) --swap--> Tls
-//!                                                                                       |   |
-//!   dial:   tonic connector --handshake with what is loaded *now*, name of the node ----'   |
-//!   accept: listener --handshake with what is loaded *now*--> Conn + Identity --> gate <----'
-//!                                                                                  |
-//!                                            who may call what (`gate`) <----------'
+//!   files: ca, cert, key --polled--> Loaded (validated together) --atomic swap--> Tls
+//!
+//!   dial:   tonic connector --handshake with the current Loaded, verify the node's name--> channel
+//!   accept: listener --handshake with the current Loaded--> Conn + Identity --> gate (authorization) --> service
 //! ```
 //!
-//! A certificate says who its holder is, in a name and nothing else (`identity`): node 3, the operator alice. A caller is
-//! what its certificate says, whatever the message says. The client end checks the name of the node that it means to reach,
-//! so that an address that changed hands leads nowhere.
+//! A certificate's SAN identifies its holder (`identity`), such as node 3 or the operator alice. That identity
+//! overrides any claim in a request. A client verifies the name of the node that it intends to reach, so a reassigned
+//! address cannot connect it to the wrong node.
 //!
-//! **Rotation.** Each handshake takes what is loaded at that moment, so replaced files serve from the next handshake on; a
-//! connection that stands goes on with what it began with, and no call notices, until that is over (`lifetime`). New files are taken only if they are good
-//! together: a key that doesn't fit (the two files are written one after the other), a certificate of another node, an
-//! expired one: all keep the old ones in use, and say so. An authority is replaced by a file that holds both for a while.
+//! **Rotation.** Replaced files apply from the next handshake. An open connection keeps its certificates until they
+//! expire (`lifetime`). New files are used only if they are valid together. A mismatched key (the files are written one
+//! at a time), another node's certificate or an expired one is logged, and the old files stay in use. To rotate the CA,
+//! use a CA file that contains both the old and the new one for a while.
 //!
-//! Every refusal has a code (`fault`), at both ends: an operator who reads `tls_expired` knows what to do.
+//! Both ends report each rejection with an error code such as `tls_expired` (`fault`).
 //!
-//! Deliberately absent: revocation lists (certificates are short-lived and cheap; a lost key means a new authority), TLS 1.2,
-//! session tickets (a handshake is rare here, and a ticket would outlive the certificate that it was given for).
+//! Not supported: revocation lists (certificates are short-lived, and a leaked key requires a new CA), TLS 1.2, and
+//! session tickets (handshakes are rare, and a ticket would outlive its certificate).
 
 mod accept;
 mod dial;
@@ -47,7 +45,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What this process shows and trusts, as of now. Cheap to clone.
+/// This process's current certificate and trusted CAs. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Tls {
     files: Arc<Files>,
@@ -55,7 +53,7 @@ pub(crate) struct Tls {
 }
 
 impl Tls {
-    /// Reads the files; they must be good. With `node` the certificate must be that node's.
+    /// Loads and validates the files. If `node` is given, the certificate must name that node.
     pub(crate) fn open(ca: PathBuf, cert: PathBuf, key: PathBuf, node: Option<u64>) -> Result<Tls, TlsFault> {
         let files = Files { ca, cert, key, node };
         let loaded = Loaded::read(&files)?;
@@ -67,7 +65,7 @@ impl Tls {
         })
     }
 
-    /// Follows the files for as long as it is polled.
+    /// Polls the files at the interval `look` and reloads them when they change. Never returns.
     pub(crate) async fn follow(self, look: Duration) {
         let mut every = tokio::time::interval(look);
         every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -78,7 +76,7 @@ impl Tls {
             let looked = tokio::task::spawn_blocking(move || tls.look()).await;
             match looked {
                 Ok(Ok(())) => told = None,
-                // Once per reason: the files stay as they are until somebody mends them.
+                // Log each error once, because it repeats at every poll until the files are fixed.
                 Ok(Err(fault)) => {
                     let text = fault.to_string();
                     if told.as_ref() != Some(&text) {
@@ -92,7 +90,7 @@ impl Tls {
         }
     }
 
-    /// Looks once; takes what is new and good.
+    /// Reloads the files if they have changed. Keeps the old certificates if the new ones are invalid.
     pub(crate) fn look(&self) -> Result<(), TlsFault> {
         let now = self.loaded.load_full();
         now.measure();
@@ -111,7 +109,7 @@ impl Tls {
         self.loaded.load_full()
     }
 
-    /// Who this process is, by its certificate.
+    /// The identity in this process's certificate.
     #[cfg(test)]
     pub(crate) fn identity(&self) -> Identity {
         self.now().identity.clone()

@@ -1,4 +1,4 @@
-//! Real sockets: who gets in, who doesn't, by which code each end learns it, and what happens when files are replaced.
+//! Tests mutual TLS over real sockets: authentication, authorization, error codes and rotation.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
@@ -28,7 +28,7 @@ use tonic::transport::Endpoint;
 
 const DAYS: Duration = Duration::days(30);
 
-/// A folder with an authority (`ca`), another (`other`), and what both signed.
+/// A temporary directory with two CAs, `ca` and `other`, and the certificates that they issue.
 struct Desk {
     dir: tempfile::TempDir,
 }
@@ -47,18 +47,18 @@ impl Desk {
         self.dir.path().join(name)
     }
 
-    /// Issues into a folder of its own; its certificate and key.
+    /// Issues a certificate into the subdirectory `out`, and returns the paths of the certificate and key.
     fn issue(&self, ca: &str, whom: &Identity, lasts: Duration, out: &str) -> (PathBuf, PathBuf) {
         certificate(&self.at(ca), whom, lasts, &self.at(out)).unwrap()
     }
 
-    /// What `whom` shows, trusting `ca`.
+    /// A valid TLS configuration for `whom`, issued by and trusting `ca`.
     fn tls(&self, whom: &Identity) -> Tls {
         let (cert, key) = self.issue("ca", whom, DAYS, &whom.to_string());
         Tls::open(self.at("ca/ca.crt"), cert, key, None).unwrap()
     }
 
-    /// Shows what no process of ours would: unchecked.
+    /// A client that skips the load-time validation, so that it can present an invalid certificate.
     fn forged(&self, ca: &str, whom: &Identity, lasts: Duration) -> Tls {
         let (cert, key) = self.issue(ca, whom, lasts, "forged");
         let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
@@ -73,7 +73,7 @@ impl Desk {
         self.with(config)
     }
 
-    /// Shows nothing.
+    /// A client without a certificate.
     fn nobody(&self) -> Tls {
         let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
             .with_safe_default_protocol_versions()
@@ -135,7 +135,7 @@ fn client(tls: Option<&Tls>, node: Option<u64>, to: SocketAddr) -> Client {
     ClusterClient::new(super::channel(tls, node, &endpoint))
 }
 
-/// The code in an error, wherever it sits.
+/// Finds the error code in a status's source chain or message.
 fn code(status: &Status) -> String {
     let mut error: Option<&dyn std::error::Error> = std::error::Error::source(status);
     while let Some(inner) = error {
@@ -194,7 +194,7 @@ async fn only_who_the_authority_knows_gets_in_and_each_other_learns_why() {
     check("by another authority", Some(forged), Some(2), "tls_unknown_ca").await;
     let over = desk.forged("ca", &one, Duration::seconds(-5));
     check("an expired one", Some(over), Some(2), "tls_expired").await;
-    // The other way round: what the server shows is looked at as closely.
+    // The client verifies the server's certificate too.
     let (cert, key) = desk.issue("other", &one, DAYS, "stranger");
     let stranger = Tls::open(desk.at("other/ca.crt"), cert, key, None).unwrap();
     check(
@@ -213,7 +213,7 @@ async fn only_who_the_authority_knows_gets_in_and_each_other_learns_why() {
 async fn roles_are_the_certificates_and_a_person_is_no_server() {
     let desk = Desk::new();
     let to = serve(Some(desk.tls(&Identity::Node(2)))).await;
-    // who | looking | acting
+    // (identity, result of a read, result of a write)
     let table = [
         (Identity::Node(1), "ok", "ok"),
         (Identity::Operator("alice".into()), "ok", "ok"),
@@ -224,7 +224,7 @@ async fn roles_are_the_certificates_and_a_person_is_no_server() {
         assert_eq!(look(&mut client).await, looking, "{who}");
         assert_eq!(act(&mut client).await, acting, "{who}");
     }
-    // A person's certificate on a server is nobody's node.
+    // A person's certificate is not valid for a server.
     let to = serve(Some(desk.tls(&Identity::Operator("alice".into())))).await;
     let told = look(&mut client(Some(&desk.tls(&Identity::Node(1))), None, to)).await;
     assert!(
@@ -254,7 +254,7 @@ async fn replaced_files_serve_the_next_handshake_and_disturb_no_connection() {
     assert!(Arc::ptr_eq(&second, &tls.now()), "the same files are not new");
 }
 
-/// The caller, then the server, has a certificate of a few seconds; the other one's is good for long.
+/// First the client and then the server has a certificate that expires in seconds, while the other's stays valid.
 #[tokio::test]
 async fn a_connection_ends_with_the_first_of_its_certificates() {
     let desk = Desk::new();
@@ -274,7 +274,7 @@ async fn a_connection_ends_with_the_first_of_its_certificates() {
         assert_eq!(look(&mut stands).await, "ok", "{what} is good");
         let ended = async {
             let mut every = tokio::time::interval(std::time::Duration::from_millis(20));
-            // It may dial anew, and is let in, in the last moments.
+            // The client may reconnect successfully just before the expiry.
             while look(&mut stands).await != "tls_expired" {
                 every.tick().await;
             }

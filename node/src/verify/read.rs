@@ -1,6 +1,6 @@
-//! An export's text, read strictly: a field that isn't known, said twice or missing, a number that isn't a whole one in
-//! its bounds, an empty line, anything after the end is refused, each under its code. What a verifier skips is where a
-//! forger writes.
+//! A strict parser for auction exports, because anything that a verifier skips is a place for forged data.
+//! Unknown, duplicate or missing fields, non-integer or out-of-range numbers, empty lines and trailing data are
+//! rejected, each with an error code.
 
 use super::{Export, Refused};
 use auction::{
@@ -12,7 +12,7 @@ use auction::{
 use serde::Deserialize;
 use serde_json::error::Category;
 
-/// The newest format, and the one before, which knew of no sealed maxima.
+/// The supported formats, newest first. Format 2 has no commitments to maximum bids.
 const FORMATS: [&str; 2] = ["rushroom-export/3", "rushroom-export/2"];
 
 #[derive(Deserialize)]
@@ -27,7 +27,7 @@ struct First {
     cuts: Vec<CutText>,
 }
 
-/// A maximum that was opened.
+/// The opening of a commitment to a maximum bid.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct MaximumText {
@@ -36,7 +36,7 @@ struct MaximumText {
     salt: Hex,
 }
 
-/// Where the history was cut: the server's own word, which its events can't bear out.
+/// A truncation of the history, as reported by the server. The events cannot confirm it.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CutText {
@@ -44,7 +44,7 @@ struct CutText {
     after: u64,
 }
 
-/// `format` alone, so that another one is told as that.
+/// Only `format`, parsed first so that an unsupported format gets its own error.
 #[derive(Deserialize)]
 struct Format {
     format: String,
@@ -73,7 +73,7 @@ struct ReserveText {
     salt: Hex,
 }
 
-/// The head's auction: `Auction` of docs/api/export-format.md as exports have it.
+/// The auction in the header, as specified in docs/api/export-format.md.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Auction {
@@ -135,7 +135,7 @@ struct Event {
     stream: Option<String>,
 }
 
-/// The replica's own word about itself, at the end of a local export: nothing to verify, so nothing is kept.
+/// The trailer of a local export, which describes the replica. It cannot be verified, so it is discarded.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 #[allow(dead_code)]
@@ -146,7 +146,7 @@ struct Tail {
     index: Option<u64>,
 }
 
-/// 64 hex digits, small ones: one spelling of a hash and no other.
+/// A hash as 64 lowercase hex digits. No other spelling is accepted.
 struct Hex(Hash);
 
 impl<'de> Deserialize<'de> for Hex {
@@ -164,7 +164,7 @@ impl<'de> Deserialize<'de> for Hex {
     }
 }
 
-/// Reads an export. Every line must be understood.
+/// Parses an export. Every line must be valid.
 pub(crate) fn read(text: &str) -> Result<Export, Refused> {
     let mut lines = text.lines().zip(1..).peekable();
     let Some((first, _)) = lines.next().filter(|(line, _)| !line.trim().is_empty()) else {
@@ -204,7 +204,7 @@ pub(crate) fn read(text: &str) -> Result<Export, Refused> {
         if line.trim().is_empty() {
             return Err(file("json", format!("line {number} is empty")));
         }
-        // Only the last line can speak of a replica; as an event it would lack everything.
+        // Only the last line may be a trailer. Anywhere else it fails to parse as an event.
         if lines.peek().is_none() && parse::<Tail>(line, number).is_ok() {
             break;
         }
@@ -220,7 +220,7 @@ fn file(code: &str, what: String) -> Refused {
     }
 }
 
-/// A line as JSON; what is wrong with it decides the code.
+/// Parses one JSON line, and maps serde's error to an error code.
 fn parse<'t, T: Deserialize<'t>>(line: &'t str, number: usize) -> Result<T, Refused> {
     serde_json::from_str(line).map_err(|error| {
         let what = error.to_string();

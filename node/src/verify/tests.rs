@@ -1,11 +1,11 @@
-//! What is read and what isn't; what a person is told. Alterations of a real export are in `tests/verify.rs`.
+//! Tests the export parser and the verifier's output. `tests/verify.rs` covers tampering with a real export.
 
 #![allow(clippy::unwrap_used)]
 use super::*;
 
 const H: &str = "0000000000000000000000000000000000000000000000000000000000000000";
 
-/// A draft's head: the shortest export there is.
+/// The header of a draft, which is the shortest valid export.
 fn draft() -> String {
     format!(
         r#"{{"format":"rushroom-export/2","auction":{{"id":"a","version":1,"seller":"s","title":"t","description":"","currency":"KRW","start_price":5,"increments":[[0,1]],"duration_ms":60000,"guests":false,"pause_without_stream":false,"phase":"draft","seq":0,"price":5,"least":5,"bids":0,"ct":0,"h":"{H}"}}}}"#

@@ -1,8 +1,7 @@
-//! `rushroom wal bench DIR`: the log alone under load, one run, one line of JSON. `chaos bench wal` runs it by turns.
+//! `rushroom wal bench DIR`: runs one benchmark of the WAL in isolation and prints one line of JSON.
 //!
-//! It is in this binary so that what is measured is the log that is shipped.
-//!
-//! Deliberately absent: comparisons and medians.
+//! It is part of this binary so that it measures the shipped code. `chaos bench wal` interleaves repeated runs and
+//! compares their medians.
 
 use crate::cli::say;
 use anyhow::{Result, ensure};
@@ -35,7 +34,7 @@ pub(crate) struct Bench {
     recover: Option<u64>,
 }
 
-/// Runs it, in a folder of its own below the one that was named.
+/// Runs the benchmark in a subdirectory of `dir`, and deletes that subdirectory afterwards.
 pub(crate) fn bench(bench: &Bench) -> Result<ExitCode> {
     ensure!(
         bench.groups > 0 && bench.clients > 0,

@@ -1,4 +1,4 @@
-//! The operator's view: the map, who is alive, this node's replicas and streams; and in a demo the button that kills.
+//! The admin backend for HTTP and gRPC: cluster overview, node status, leadership transfer and the demo's node kill.
 
 use super::ShardPort;
 use super::leaders::ReplicaReports;
@@ -21,28 +21,28 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Time for the answer to leave before the process dies.
+/// Delay before the kill, so that the response can be sent.
 const LAST_WORDS: Duration = Duration::from_millis(50);
-/// How long the page waits for what another node says of its streams.
+/// Timeout for a peer's status or overview.
 const PEER_WAIT: Duration = Duration::from_millis(100);
 
-/// One note in the audit for all shards that somebody copies within so long, ms.
+/// Backups by the same operator within this window share one audit entry.
 const COPY_TOLD_MS: u64 = 600_000;
 
-/// How long a new leader may take to be known.
+/// Timeout for the new leader to become known after a transfer.
 const LED_WAIT: Duration = Duration::from_secs(3);
 
-/// The operator's port at this node.
+/// This node's implementation of the admin port.
 pub(crate) struct AdminPort {
-    /// A demo.
+    /// Whether demo mode is on, which allows stopping nodes.
     pub(crate) demo: bool,
-    /// Its shards.
+    /// The local shard replicas.
     pub(crate) host: Host,
-    /// Its video.
+    /// The local media plane.
     pub(crate) media: Media,
-    /// Everyone's shards.
+    /// Access to all shards, local or remote.
     pub(crate) shards: ShardPort,
-    /// The map.
+    /// The cluster map.
     pub(crate) map: watch::Receiver<Arc<ClusterMap>>,
     /// The other nodes.
     pub(crate) peers: Arc<Peers>,
@@ -50,7 +50,7 @@ pub(crate) struct AdminPort {
     pub(crate) settings: Arc<SettingsMonitor>,
 }
 
-/// Dies as by `kill -9`: nothing is flushed, nobody is told.
+/// Simulates a crash: sends SIGKILL to this process, without flushing or notifying peers.
 fn die() {
     tracing::warn!("stopped from the cluster page");
     tokio::spawn(async {
@@ -59,15 +59,15 @@ fn die() {
     });
 }
 
-/// How a leadership is to be handed over.
+/// Options of a leadership transfer.
 pub(crate) struct Handing<'a> {
-    /// Who asks.
+    /// The requester, for the audit log.
     pub(crate) who: &'a str,
-    /// A reason to disturb an auction that closes soon.
+    /// A reason to transfer despite an imminent close.
     pub(crate) force: Option<String>,
-    /// Only shown.
+    /// Validate and report only.
     pub(crate) dry_run: bool,
-    /// How long the heir leads by preference; else a week.
+    /// How long the successor stays the preferred leader. The default and maximum is a week.
     pub(crate) for_ms: Option<u64>,
 }
 
@@ -83,8 +83,8 @@ fn asked(change: placement::Change, who: &str, force: Option<String>, dry_run: b
 }
 
 impl AdminPort {
-    /// The cluster as this node sees it. The newest map, and what moves wait for, are known where shard 0 is led: asked
-    /// there, unless `own`. Without an answer (this node has just started; nobody leads it) the map may be an older one.
+    /// This node's view of the cluster. Unless `own` is set, it fetches the latest map and the blocked moves from the
+    /// meta shard's leader. If that leader is unknown or does not respond, the map may be stale.
     pub(crate) async fn overview(&self, own: bool) -> Overview {
         let mut map = self.map.borrow().clone();
         let mut waits = self.host.waits();
@@ -130,7 +130,7 @@ impl AdminPort {
         }
     }
 
-    /// Hands a shard's leadership to `to` (preferred there from now on), or to whoever can lead.
+    /// Transfers a shard's leadership to `to`, which becomes its preferred leader, or else to any eligible replica.
     pub(crate) async fn transfer(
         &self,
         shard: ShardId,
@@ -154,7 +154,7 @@ impl AdminPort {
             let may = self.host.may_hand_over(shard, leader).await;
             may.map_err(SteerError::Refused)?;
         }
-        // What is written down first can't be forgotten: a preference, or a note that somebody asked for this.
+        // Commit the leader preference or the audit entry first, so that the transfer is always recorded.
         let change = if let (Some(to), true) = (to, shard != ShardId::META) {
             let wish = placement::Override {
                 shard,
@@ -184,7 +184,7 @@ impl AdminPort {
         }
     }
 
-    /// Who leads a shard, and who would instead.
+    /// Validates a transfer, and returns the current leader and its successor.
     fn heir(
         &self,
         map: &ClusterMap,
@@ -219,8 +219,8 @@ impl AdminPort {
         }
     }
 
-    /// Writes down that somebody copies shards: once for all that follow within a while, since each image is a line of
-    /// its own in the log of the node that gives it.
+    /// Records a backup in the audit log, once per operator and `COPY_TOLD_MS`. Each shard's backup is also logged by
+    /// the node that serves it.
     pub(crate) async fn note_copy(&self, who: &str) -> Result<(), tonic::Status> {
         let what = placement::Change::Copy;
         let (text, now) = (what.to_string(), wall_ms());
@@ -233,7 +233,7 @@ impl AdminPort {
         }
         match self.host.steer(asked(what, who, None, false)).await {
             Ok(_) => Ok(()),
-            // With shard 0 down the others can be kept all the same, and should be: now of all times.
+            // Proceed without the audit entry: backups matter most when the meta shard is down.
             Err(SteerError::Unavailable(why) | SteerError::Unknown(why)) => {
                 tracing::warn!(target: "rushroom::audit", who, why, "shards are copied into a backup, and the map can't keep the note");
                 Ok(())
@@ -300,8 +300,8 @@ impl AdminPort {
     }
 }
 
-/// Whose lanes the last offices of a shard found behind, by this node's replica: what their stamps mean can't be told
-/// from a history without it.
+/// The backlogs that the local replica saw at recent leader changes. A history checker needs them to interpret the
+/// timestamps around those changes.
 fn behind(host: &raft_store::Host, shard: ShardId) -> Vec<Value> {
     let word = |b: raft_store::Behind| {
         json!({
@@ -328,7 +328,7 @@ impl Admin for AdminPort {
                 })
             })
             .collect();
-        // A frozen peer must not freeze the page: what it has to say of its streams is left out.
+        // A hung peer must not block the page, so its streams are omitted after a timeout.
         let (others, reports) = tokio::join!(
             self.peer_statuses(map.nodes.keys().copied(), PEER_WAIT),
             self.remote_reports(&map, map.placement.keys().copied()),
@@ -448,7 +448,7 @@ fn clock_json(status: &StatusReply) -> Option<Value> {
     }))
 }
 
-/// The admin port as the gRPC service asks it.
+/// The backend of the `Cluster` gRPC service.
 #[async_trait]
 impl crate::grpc::Operated for AdminPort {
     async fn status(&self) -> StatusReply {

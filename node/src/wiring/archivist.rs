@@ -1,12 +1,12 @@
-//! Archives what this node's shards have done: asks which auctions changed, reads them, writes them down.
+//! The archiver: projects changed auctions from this node's shards into the archive (change data capture).
 //!
 //! ```text
-//!   replica --names--> [ a set, each once ] --read: card? view, events since--> fold --> archive --all seen up to settled N--> offset
+//!   replica --changed ids--> dirty set --read summary, view, new events--> fold --> archive --checkpoint--> offset
 //! ```
 //!
-//! An archive of this node's own hears of every shard that has a replica here; one that all nodes share hears of each shard from its leader.
-//! While it gives no answer nothing is kept for it but names: it is told all that it missed afterwards, from the shards themselves. Two who do
-//! the same at once (a leader that doesn't know yet that it was deposed) write the same.
+//! An embedded archive receives every shard with a local replica. A shared archive receives each shard from its leader.
+//! During an archive outage only ids are buffered, and the archiver later catches up from the shards. Writes are
+//! idempotent, so a deposed leader and its successor can safely archive the same shard.
 
 use archive::{Archive, Card, Deal, Failed, Journal, Note, Offset, Phase, Seen, Write, fold};
 use auction::{AuctionId, AuctionView, Event, EventKind};
@@ -19,24 +19,24 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
-/// What changes within this time is written together: a race of bids is one read then, and one row of its card.
+/// Changes within this window are batched, so that a burst of bids costs one read and one summary row.
 const GATHER: Duration = Duration::from_millis(50);
-/// The same where the archive is a database on the network, to which each statement is work.
+/// The batching window for a remote database, where each statement costs more.
 const GATHER_SHARED: Duration = Duration::from_millis(200);
-/// Between two tries after one that failed.
+/// Retry delay after a failure.
 const AGAIN: Duration = Duration::from_secs(1);
-/// Between two looks at which shards are here.
+/// Poll interval for changes in the set of local replicas.
 const LOOK: Duration = Duration::from_secs(2);
-/// Offsets are written down so often at most: each costs a sync.
+/// Minimum interval between offset checkpoints, each of which costs an fsync.
 const REACH: Duration = Duration::from_secs(10);
-/// Auctions that are read at a time.
+/// Auctions read concurrently.
 const TOGETHER: usize = 64;
-/// Events of an auction that are read at a time.
+/// Events per page.
 const EVENTS: usize = 500;
-/// Auctions of a shard of which it is remembered what the archive knows.
+/// Maximum cached auction summaries per shard.
 const CARDS_MAX: usize = 10_000;
 
-/// Who archives.
+/// The archiver of one node.
 #[derive(Clone)]
 pub(crate) struct Archivist {
     me: NodeId,
@@ -44,11 +44,11 @@ pub(crate) struct Archivist {
     archive: Archive,
 }
 
-/// Why one has to begin anew.
+/// Why a pass over a shard ended.
 enum Break {
-    /// The shard isn't ours any more.
+    /// The shard no longer has a replica on this node.
     NotHere,
-    /// The whole state was replaced.
+    /// The shard's state or the archive was replaced, so the pass must restart.
     Replaced,
     Failed(Failed),
 }
@@ -73,7 +73,7 @@ impl Archivist {
         Archivist { me, host, archive }
     }
 
-    /// Has one task for each shard that is to be archived from here, as long as it lives.
+    /// Runs one task for each shard that this node must archive. Never returns.
     pub(crate) async fn run(self) {
         let mut tasks = JoinSet::new();
         tasks.spawn(self.archive.clone().look_after());
@@ -96,7 +96,7 @@ impl Archivist {
                     .or_insert_with(|| tasks.spawn(async move { one.follow(shard).await }));
             }
             while tasks.try_join_next().is_some() {}
-            // Seats that are taken and left change no leadership.
+            // Also poll, because adding or removing a replica is not a leadership change.
             let _ = tokio::time::timeout(LOOK, changes.changed()).await;
         }
     }
@@ -108,7 +108,7 @@ impl Archivist {
         wanted.map(|(shard, ..)| shard).collect()
     }
 
-    /// Archives a shard until it isn't here any more.
+    /// Archives a shard until its local replica is gone, and retries after failures.
     async fn follow(&self, shard: ShardId) {
         let mut is_told = false;
         loop {
@@ -127,7 +127,7 @@ impl Archivist {
         }
     }
 
-    /// From what the archive doesn't have yet on; gives why it ends.
+    /// Catches up from the archive's offset and then follows changes. Returns why it stopped.
     async fn pass(&self, shard: ShardId, is_told: &mut bool) -> Break {
         match self.archive_all(shard, is_told).await {
             Ok(never) => match never {},
@@ -139,7 +139,7 @@ impl Archivist {
         let (changes, mut renewed) = (self.host.changes(shard).ok_or(Break::NotHere)?, self.archive.renewed());
         let known = self.archive.offset(shard.0).await?;
         let at_ms = self.host.wall_ms();
-        // Begun before it is looked: what changes meanwhile is named.
+        // `changes` is subscribed before this scan, so no concurrent change is missed.
         let unseen = self.host.unseen(shard, known.epoch, known.settled, known.at_ms)?;
         let mut cards = HashMap::new();
         let gather = if self.archive.is_shared() {
@@ -162,12 +162,12 @@ impl Archivist {
                 self.archive.reach(shard.0, seen).await?;
                 (reached, at) = (seen, Instant::now());
             }
-            // Whatever was settled until here has been named by now.
+            // All auctions settled so far are already in the change set, so this offset is safe after the next write.
             let at_ms = self.host.wall_ms();
             let (epoch, settled) = self.host.settled_so_far(shard).ok_or(Break::NotHere)?;
             let mut changed = tokio::select! {
                 changed = changes.next() => changed,
-                // It may have lost what it had taken.
+                // The archive may have lost acknowledged writes.
                 _ = renewed.changed() => return Err(Break::Replaced),
             };
             if !changed.all {
@@ -185,7 +185,7 @@ impl Archivist {
         }
     }
 
-    /// Writes down what the archive doesn't know of these auctions. `cards`: what it knows of some.
+    /// Brings the archive up to date for `auctions`. `cards` caches their archived summaries.
     async fn write(
         &self,
         shard: ShardId,
@@ -207,7 +207,7 @@ impl Archivist {
                     if more {
                         left.push(id.clone());
                     }
-                    // What is over hardly changes again.
+                    // Closed auctions rarely change, so they are not cached.
                     if more || write.card.phase != Phase::Closed {
                         cards.insert(id, write.card);
                     } else {
@@ -222,7 +222,7 @@ impl Archivist {
         Ok(())
     }
 
-    /// What is to be written of one auction next, and whether there is more. None: nothing.
+    /// Builds the next write for one auction, and whether more events follow. `None` if there is nothing to write.
     async fn page(
         &self,
         shard: ShardId,
@@ -231,7 +231,7 @@ impl Archivist {
     ) -> Result<Option<(AuctionId, Write, bool)>, Break> {
         let view = match self.host.read(shard, &id, Fresh::AtLeast(0)).await {
             Ok(view) => view,
-            // Another replica may have its record; and of what is lost there is nothing to tell.
+            // Skip an unreadable auction. Another replica may still have its record.
             Err(ReadError::NotFound | ReadError::Lost | ReadError::Damaged) => return Ok(None),
             Err(error) => return Err(error.into()),
         };
@@ -246,7 +246,7 @@ impl Archivist {
         let whole = seq >= view.seq;
         let is_over = whole && phase == Phase::Closed;
         let bidders = match &card {
-            // They were written down then.
+            // The bidders were written with the close.
             Some(card) if card.phase == Phase::Closed => BTreeSet::new(),
             _ if !is_over => BTreeSet::new(),
             _ if after == 0 => bidders(&events).collect(),
@@ -289,7 +289,7 @@ impl Archivist {
         Ok(fold(card.as_ref(), seen, self.host.wall_ms()).map(|write| (id, write, !whole)))
     }
 
-    /// Everybody who bid in an auction.
+    /// All bidders of an auction, read from its full history.
     async fn bidders(&self, shard: ShardId, id: &AuctionId) -> Result<BTreeSet<String>, Break> {
         let (mut all, mut after) = (BTreeSet::new(), 0);
         loop {
@@ -301,7 +301,7 @@ impl Archivist {
     }
 }
 
-/// How long the clock stood, ms.
+/// The length of the clock stall that the event records, in milliseconds, or 0.
 fn held(event: &Arc<Event>) -> u64 {
     match event.kind {
         EventKind::Held { dms } => dms,
@@ -316,7 +316,7 @@ fn bidders(events: &[Arc<Event>]) -> impl Iterator<Item = String> {
     bids.filter_map(|event| event.actor.as_ref()).map(String::from)
 }
 
-/// Notes what was asked of the cluster: its map remembers the newest only. Each node does, and says the same.
+/// Copies the admin audit log to the archive, because the map keeps only recent entries. All nodes write the same rows.
 pub(crate) async fn note_deeds(mut map: watch::Receiver<Arc<ClusterMap>>, journal: Journal) {
     let mut noted = 0;
     loop {
@@ -335,7 +335,7 @@ pub(crate) async fn note_deeds(mut map: watch::Receiver<Arc<ClusterMap>>, journa
     }
 }
 
-/// Where it is archived. None: it isn't shown to everybody.
+/// The auction's phase in the archive, or `None` for a private auction, which is not archived.
 fn phase(view: &AuctionView) -> Option<Phase> {
     (!view.is_private()).then_some(match view.phase {
         auction::Phase::Draft | auction::Phase::Scheduled => Phase::Scheduled,

@@ -1,9 +1,9 @@
-//! Chat: desks of the shards that this node leads, other nodes' over gRPC.
+//! The edge's `Chats` port. Hosts the chats of the shards that this node leads, and reaches the others over gRPC.
 //!
-//! A chat epoch is the term in which its shard is led: never used twice, and newer is larger. A node that stops leading
-//! closes the desks; who followed them follows the new leader, whose epoch says that a line may be missing.
+//! The chat epoch is the shard leader's Raft term, so it is unique and increasing. A node that loses leadership closes
+//! its chats. Subscribers move to the new leader, whose higher epoch signals that messages may be missing.
 //!
-//! What is said here, and what is done by who keeps order, is noted for the archive.
+//! Messages and moderation actions are queued for the archive.
 
 use super::Roles;
 use crate::grpc::{Chatroom, Local, Peers};
@@ -24,26 +24,26 @@ use tokio::sync::watch;
 
 const EVICTION_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Chats, as reached from this node.
+/// Access to all chats from this node.
 #[derive(Clone)]
 pub(crate) struct ChatPort {
     /// This node.
     pub(crate) me: NodeId,
-    /// Desks of this node.
+    /// The chats hosted on this node.
     pub(crate) hall: ChatRegistry,
-    /// This node's shards: they have the rooms' rules.
+    /// The local replicas, which store the moderation settings.
     pub(crate) local: Arc<dyn Local>,
-    /// Who leads what.
+    /// The leader and term of each local shard.
     pub(crate) roles: Roles,
-    /// The number of shards.
+    /// The cluster map, for the number of shards.
     pub(crate) map: watch::Receiver<Arc<ClusterMap>>,
     /// Other nodes.
     pub(crate) peers: Arc<Peers>,
-    /// Words that no room takes.
+    /// Words that are banned in all chats.
     pub(crate) banned: Arc<[String]>,
-    /// Where what was said and done is kept.
+    /// The archive of messages and moderation actions.
     pub(crate) archive: Archive,
-    /// The way there.
+    /// The outbox for writes to the archive.
     pub(crate) journal: Journal,
 }
 
@@ -61,7 +61,7 @@ impl ChatPort {
         }
     }
 
-    /// A room's rules, for one who keeps order there.
+    /// Returns the room's moderation settings if `actor` is one of its moderators.
     fn kept(&self, shard: ShardId, auction: &AuctionId, actor: &Actor) -> Result<Arc<House>, Reason> {
         let house = self.local.house(shard, auction)?;
         if house.is_kept_by(actor) {
@@ -95,14 +95,14 @@ impl ChatPort {
         Ok(house)
     }
 
-    /// Writes down what was said. Whoever finds it in the chat finds it among what its sender said, too.
+    /// Queues a message for the archive, in the sender's history first, so that this never lags behind the room's.
     fn note(&self, auction: &AuctionId, said: &ChatLine) {
         let own = records::own_chat_message(auction, said);
         let notes = own.into_iter().chain([records::chat_message(auction, said, None)]);
         notes.for_each(|note| self.journal.note(note));
     }
 
-    /// Closes the desks of shards that this node leads no longer.
+    /// Closes the chats of shards that this node no longer leads.
     pub(crate) fn retain(&self) {
         self.hall.retain(|auction| self.epoch(self.shard(auction)).is_ok());
     }
@@ -124,7 +124,7 @@ impl Chatroom for ChatPort {
         let epoch = self.epoch(shard)?;
         self.hall.load_history(auction, epoch).await;
         let house = self.local.house(shard, auction);
-        // What isn't there can't be talked about.
+        // Reject messages to an unknown auction.
         let house = house.map_err(|reason| PortError::Refused(reason.code().into()))?;
         let at_ms = self.local.wall_ms();
         let mut rules = Rules::of(&house, &line, &self.banned, at_ms);

@@ -1,8 +1,8 @@
-//! A shard's state out of this node and into it: images for backups, and shards founded anew from them, or from what is left.
+//! The node side of backup, restore and unsafe recovery. An "image" is a backup, and a "founding" recreates a shard.
 //!
-//! The gRPC service and the edge's HTTP face both come here, so that guards, audit and codes are the same. A node gives images
-//! of shards that it leads, and founds shards on itself: whoever asks another one is told whom to ask. Nothing is carried on to
-//! another node, for what goes in and out here is all of a shard, hidden maxima too, and nodes are not let to ask for that.
+//! The gRPC and HTTP APIs share their checks, audit entries and error codes. A node backs up only shards that it leads,
+//! and otherwise names the leader. It restores a shard only onto itself. Requests are never forwarded, because a backup
+//! includes hidden maximum bids and node certificates are not authorized to request one.
 
 use super::AdminPort;
 use crate::admin::{found, json as admin_json, reason};
@@ -18,11 +18,11 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-/// How long another node may take to say what it has.
+/// Timeout for a peer's replica status.
 const PEER_WAIT: Duration = Duration::from_secs(1);
-/// Steps of a founding that wait to be read.
+/// Capacity of a restore's progress channel.
 const STEPS: usize = 8;
-/// Between two looks at how far a founding is.
+/// Poll interval for a restore's progress.
 const LOOK: Duration = Duration::from_millis(50);
 
 fn refused(code: &str, why: String, may_be_forced: bool) -> pb::Refused {
@@ -33,7 +33,7 @@ fn refused(code: &str, why: String, may_be_forced: bool) -> pb::Refused {
     }
 }
 
-/// Why a shard isn't founded anew.
+/// Converts a restore or recovery error to a rejection.
 fn not_founded(error: &RefoundError) -> pb::Refused {
     let forceable = match error {
         RefoundError::NotEmpty(_) => true,
@@ -54,7 +54,7 @@ fn refusal(error: &RefoundError, left: Value) -> Value {
     told
 }
 
-/// What a shard would be founded from.
+/// The recovery plan as JSON: the backup or surviving replicas, and the auctions that would be lost.
 fn about(shard: ShardId, node: NodeId, weighed: &Weighed, left: Value) -> Value {
     let image = weighed.image.as_ref();
     let image =
@@ -67,7 +67,7 @@ fn about(shard: ShardId, node: NodeId, weighed: &Weighed, left: Value) -> Value 
 }
 
 impl AdminPort {
-    /// Which builds run.
+    /// The cluster version and each node's build.
     pub(crate) async fn versions(&self) -> pb::VersionsReply {
         let nodes = self.host.versions().await.into_iter().map(|one| {
             let (build, newest) = one.known.clone().unwrap_or_default();
@@ -84,7 +84,7 @@ impl AdminPort {
         }
     }
 
-    /// The state of a shard that this node leads, and what it is; of a dry run only that, and nobody is told.
+    /// Backs up a shard that this node leads. A dry run returns only the header and writes no audit entry.
     pub(crate) async fn image(
         &self,
         shard: ShardId,
@@ -130,7 +130,7 @@ impl AdminPort {
         Ok((head, body))
     }
 
-    /// The same, for the edge.
+    /// Like `image`, but with JSON results for the HTTP API. A `not_leader` error includes the leader's URL.
     pub(super) async fn image_told(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, Value> {
         match self.image(shard, who, dry_run).await {
             Ok((head, body)) => Ok(ShardBackup {
@@ -149,7 +149,7 @@ impl AdminPort {
         }
     }
 
-    /// A founding, step by step to its end.
+    /// Runs a restore or unsafe recovery, and streams its progress.
     pub(super) fn founding(&self, ask: RestoreRequest) -> BoxStream<'static, AdminStep> {
         let (steps, told) = mpsc::channel(STEPS);
         let (host, me, map) = (self.host.clone(), self.shards.me, self.map.clone());
@@ -169,7 +169,7 @@ impl AdminPort {
         };
         let source = image.map_or(here, Source::Image);
         tokio::spawn(async move {
-            // Whoever asked may be gone: then nobody hears the steps, and the founding goes on.
+            // Send errors are ignored, so that the restore continues if the client disconnects.
             let survivors = match source {
                 Source::Survivor | Source::Readable => left.await,
                 Source::Image(_) => Value::Null,
@@ -192,7 +192,7 @@ impl AdminPort {
                 return;
             }
             let _ = steps.send(AdminStep::Progress(about)).await;
-            // What the founding needs of it was read; the bytes go.
+            // Free the uploaded bytes: `weighed` holds everything that the restore needs.
             drop(source);
             let mut done = found(host, shard, weighed, who, force);
             let mut sealed = false;
@@ -217,7 +217,7 @@ impl AdminPort {
         ReceiverStream::new(told).boxed()
     }
 
-    /// What is left of a shard: what each node with a replica says of it.
+    /// Queries the state of each replica of `shard`, to show which ones survive.
     fn left(&self, shard: ShardId) -> impl Future<Output = Value> + Send + 'static {
         let map = self.map.borrow().clone();
         let (peers, host, me) = (self.peers.clone(), self.host.clone(), self.shards.me);
@@ -242,13 +242,13 @@ impl AdminPort {
     }
 }
 
-/// Role, applied and last entry of this node's replica, if one is open.
+/// The role, applied index and last log index of the local replica, if it is open.
 fn here(host: &raft_store::Host, shard: ShardId) -> Option<(String, u64, u64)> {
     let own = host.status().into_iter().find(|status| status.shard == shard)?;
     Some((own.role.word().to_string(), own.applied, own.last_log))
 }
 
-/// The same of another node's; nothing at all if that doesn't answer.
+/// Like `here`, for a peer's replica. The outer `None` means that the peer did not respond.
 async fn there(peers: &crate::grpc::Peers, node: NodeId, shard: ShardId) -> Option<Option<(String, u64, u64)>> {
     let peer = peers.get(node).ok()?;
     let status = tokio::time::timeout(PEER_WAIT, peer.status()).await.ok()?.ok()?;

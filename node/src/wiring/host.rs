@@ -1,4 +1,4 @@
-//! This node's shards (`raft_store::Host`) in the words that gRPC and the edge's ports use.
+//! Adapts `raft_store::Host` to the shard backend trait, and caches the leader of each local shard.
 
 use crate::grpc::Local;
 use crate::grpc::Reading;
@@ -20,19 +20,19 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Roles are looked up when one changed, and not again within this time: an election of many shards is one look or two.
+/// Minimum interval between refreshes of `Roles`, which coalesces the elections of many shards.
 const LOOK: Duration = Duration::from_millis(10);
 
-/// The `Host` as the servers see it.
+/// Implements `Local` for the `Host`.
 pub(crate) struct HostShards(pub(crate) Host);
 
 fn port_error(error: ReadError) -> PortError {
     match error {
         ReadError::NotFound => PortError::NotFound,
         ReadError::NotLeader { hint } => PortError::NotLeader { hint },
-        // Whoever leads has it.
+        // The caller should retry at the leader.
         ReadError::NotHere | ReadError::Behind => PortError::NotLeader { hint: None },
-        // A code: callers are told.
+        // Use the error code, because it is passed on to clients.
         ReadError::Lost => PortError::Refused(Reason::Lost.code().to_owned()),
         ReadError::Damaged | ReadError::Unavailable => PortError::Refused(error.to_string()),
     }
@@ -158,26 +158,26 @@ impl Local for HostShards {
     }
 }
 
-/// What this node's replicas think of who leads: a copy taken when it changes, so that asking costs a bid nothing.
+/// A lock-free snapshot of each local replica's term and leader, for lookups on the bid path.
 #[derive(Clone, Default)]
 pub(crate) struct Roles(Arc<ArcSwap<BTreeMap<ShardId, Role>>>);
 
-/// One replica's word.
+/// One replica's view of its shard's leadership.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Role {
-    /// Its term.
+    /// The replica's current term.
     pub(crate) term: u64,
-    /// Who leads, by its word.
+    /// The leader, if the replica knows one.
     pub(crate) leader: Option<NodeId>,
 }
 
 impl Roles {
-    /// The role of this node's replica of a shard.
+    /// The local replica's view, or `None` if the shard has no replica here.
     pub(crate) fn of(&self, shard: ShardId) -> Option<Role> {
         self.0.load().get(&shard).copied()
     }
 
-    /// Follows the host until it is dropped; `changed` is called whenever a leader changed.
+    /// Keeps the snapshot up to date, and calls `changed` after each change of a leader or term.
     pub(crate) async fn follow(self, host: Host, changed: impl Fn() + Send) {
         let mut changes = host.leadership_changes();
         loop {

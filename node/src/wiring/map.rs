@@ -1,4 +1,4 @@
-//! The cluster map, for the edge as it is, for the media plane as a list of living peers.
+//! Provides the cluster map to the edge, and derives the media plane's list of relay peers from it.
 
 use crate::grpc::Peers;
 use placement::{ClusterMap, NodeId, Standing};
@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// How often it is asked who is alive.
+/// Poll interval for peer liveness.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// The map as this node knows it.
+/// The edge's source of the cluster map.
 pub(crate) struct MapPort {
     /// This node.
     pub(crate) me: NodeId,
-    /// The host's map.
+    /// The local copy of the cluster map.
     pub(crate) map: watch::Receiver<Arc<ClusterMap>>,
 }
 
@@ -27,7 +27,7 @@ impl ClusterMapSource for MapPort {
     }
 }
 
-/// Keeps the media plane's list of peers: those of the map. Who answers no pings, or is being drained, relays nothing.
+/// Keeps the media plane's peer list in sync with the map. Only active nodes that respond to pings may relay.
 pub(crate) async fn follow_peers(
     map: watch::Receiver<Arc<ClusterMap>>,
     peers: Arc<Peers>,

@@ -1,17 +1,16 @@
-//! Where the parts meet: the ports that the edge owns, implemented over this node's own parts or, through `grpc`,
-//! another node's.
+//! Adapters that implement the edge's ports, using local components or, through `grpc`, those of another node.
 //!
 //! ```text
-//!   router::Shards ----> me? Host (raft-store)     : Peer (gRPC)
-//!   router::Chats -----> me? Hall of leading shards : Peer (gRPC)
+//!   router::Shards ----> local: Host (raft-store)    remote: Peer (gRPC)
+//!   router::Chats -----> local: ChatRegistry         remote: Peer (gRPC)
 //!   router::Streams ---> Media (sfu)  --Up/Down--> commands to the auction's shard, as SYSTEM
 //!                          ^-- set_origin ---------- the auction's stream events
-//!   router::Recordings -> a folder or a bucket <-- RecordingStore -- Media
-//!   router::Admin -----> status of both, stop (demo)
-//!   archive <----------- Archivist: what changed in the Host's shards
+//!   router::Recordings -> a directory or a bucket <-- RecordingStore -- Media
+//!   router::Admin -----> status of Host and Media, cluster changes, backup and restore, stop (demo)
+//!   archive <----------- Archivist: changes in the Host's shards
 //! ```
 //!
-//! Nothing here has rules of its own beyond "is it me?".
+//! The adapters choose between a local and a remote call. Auction rules belong elsewhere.
 
 mod admin;
 mod archivist;

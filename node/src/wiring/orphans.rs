@@ -1,16 +1,16 @@
-//! Streams whose node can't speak for them any more.
+//! The stream reaper: marks streams as down when their origin node has died or restarted.
 //!
-//! The node that a seller's stream comes in at tells the auction when it went. If that node dies, others have to say it: else the
-//! auction's clock would run on although its terms stop it without a picture, and an auction that is over would never settle.
+//! Normally the origin reports the end of a stream. Without that report, an auction that should pause without video
+//! would keep running, and a closed auction would never settle.
 //!
 //! ```text
-//!   a node is silent for GONE       whoever leads a shard says it for the shard's streams that came in there
-//!   a node has just started         it says it itself, for streams that are said to come in here: it has none of them
+//!   a node is down for GONE     each shard's leader reports that node's streams in its shard
+//!   a node has just started     it reports the streams that are still attributed to it, since it has lost them
 //! ```
 //!
-//! The seller's page needs two or three seconds to be on the air elsewhere; then the auction knows of the new stream, and there is
-//! nothing to say. The command's id is the one that the dead node would have used: it counts once, whoever says it.
-//! A node that was cut off, not dead, hears of it with the auction's events, and ends what it still takes in (`streams`).
+//! A seller's browser republishes elsewhere within two or three seconds, which replaces the stream before it is reaped.
+//! The command has the idempotency key that the origin would have used, so it applies once. A node that was only
+//! partitioned sees the event in the auction's feed, and stops its publisher (`streams`).
 
 use super::StreamPort;
 use futures_util::StreamExt as _;
@@ -21,21 +21,21 @@ use sfu::StreamEvent;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-/// How often it is looked whether a node is silent.
+/// Poll interval for node liveness.
 const LOOK: Duration = Duration::from_secs(1);
-/// Silence after which a node's streams are gone.
+/// How long a node must be down before its streams are reaped.
 const GONE: Duration = Duration::from_secs(3);
-/// A node's replicas have heard of its earlier streams by then.
+/// How long after startup a node reaps its own earlier streams. Its replicas have caught up by then.
 const YOUNG: Duration = Duration::from_secs(30);
-/// Streams of which it is told at once.
+/// Maximum concurrent stream-down commands.
 const TELLING: usize = 16;
 
-/// Since when nodes have been silent.
+/// The time since which each unreachable node has been down.
 #[derive(Debug, Default)]
 struct Silence(HashMap<NodeId, Instant>);
 
 impl Silence {
-    /// Takes note of who is heard; gives the nodes that have been silent for long.
+    /// Records each node's liveness, and returns the nodes that have been down for at least `GONE`.
     fn look(&mut self, nodes: impl Iterator<Item = (NodeId, bool)>, now: Instant) -> Vec<NodeId> {
         let silent = nodes.filter(|(_, is_heard)| !is_heard).map(|(node, _)| node);
         self.0 = silent.map(|node| (node, *self.0.get(&node).unwrap_or(&now))).collect();
@@ -44,7 +44,7 @@ impl Silence {
     }
 }
 
-/// Speaks for streams of nodes that can't, until the node ends.
+/// Runs the stream reaper. Never returns.
 pub(crate) async fn speak_for_orphans(host: Host, streams: StreamPort) {
     let (born, mut silence) = (Instant::now(), Silence::default());
     let mut look = tokio::time::interval(LOOK);
@@ -77,7 +77,7 @@ pub(crate) async fn speak_for_orphans(host: Host, streams: StreamPort) {
         }
         let told = futures_util::stream::iter(orphans);
         let told = told.for_each_concurrent(TELLING, |event| streams.tell(event));
-        // A shard that doesn't answer mustn't hold up the looks at nodes: what isn't judged by then is found again.
+        // An unavailable shard must not block liveness polling. The next tick finds its streams again.
         let _ = tokio::time::timeout(LOOK, told).await;
     }
 }

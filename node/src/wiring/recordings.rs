@@ -1,4 +1,4 @@
-//! What was recorded, for the edge; and the auctions' clocks, for who records.
+//! The edge's `Recordings` port, and the recorder's options and auction clock.
 
 use super::ShardPort;
 use crate::config::Config;
@@ -19,25 +19,25 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// A recording's pieces: a sale's clip begins and ends with one, and each costs the seller a keyframe.
+/// Segment duration. It sets the granularity of a sale's clip, and each segment costs the publisher a keyframe.
 const SEGMENT: Duration = Duration::from_secs(4);
-/// Room for them at 30 Mbit/s.
+/// Maximum size of a segment, enough for 30 Mbit/s.
 const SEGMENT_BYTES: usize = 16 << 20;
-/// Those of a stream that may wait for a slow store.
+/// Segments per stream that may queue for a slow store.
 const SEGMENTS: usize = 4;
-/// Packets of a stream that may wait to be put together.
+/// Packets per stream that may queue for the muxer.
 const PACKETS: usize = 4_096;
 
-/// Recordings as this node can read them.
+/// This node's access to recordings.
 pub(crate) struct RecordingPort {
-    /// None: this node knows no place for any.
+    /// `None` if this node neither records nor has a shared location.
     store: Option<Arc<Store>>,
-    /// The place is one for all nodes.
+    /// Whether all nodes use the same location.
     shared: bool,
 }
 
 impl RecordingPort {
-    /// Opens the place, if this node records or knows where others do.
+    /// Opens the store if this node records, or if `media.record_to` is set.
     pub(crate) fn open(config: &Config) -> Result<RecordingPort> {
         let own = std::path::absolute(config.node_dir.join("recordings")).context("node.dir")?;
         let own = format!("file://{}", own.display());
@@ -52,7 +52,7 @@ impl RecordingPort {
         })
     }
 
-    /// How this node records, if it does.
+    /// The recorder's options, or `None` if this node does not record.
     pub(crate) fn recorder(
         &self,
         config: &Config,
@@ -75,7 +75,7 @@ impl RecordingPort {
         })
     }
 
-    /// What keeps the place tidy, if this node puts anything there.
+    /// The sweep task, or `None` if this node does not record.
     pub(crate) fn upkeep(
         &self,
         config: &Config,
@@ -89,7 +89,7 @@ impl RecordingPort {
     }
 }
 
-/// Whether an auction was a draft that is deleted. Where nobody can say, it is asked again with the next sweep.
+/// Whether an auction is a deleted draft. Returns false if the read fails, and the next sweep checks again.
 async fn is_deleted(shards: ShardPort, map: Arc<ClusterMap>, auction: String) -> bool {
     let Some(auction) = AuctionId::parse(&auction) else {
         return false;
@@ -172,7 +172,7 @@ impl Recordings for RecordingPort {
     }
 }
 
-/// The clocks of auctions' shards, as this node follows them.
+/// Gives the recorder this node's estimate of an auction's shard clock.
 struct AuctionClocks {
     shards: ShardPort,
     map: watch::Receiver<Arc<ClusterMap>>,

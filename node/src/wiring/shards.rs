@@ -1,4 +1,4 @@
-//! The edge's `Shards`: this node's own replicas in process, others over gRPC.
+//! The edge's `Shards` port: calls local replicas in process, and remote ones over gRPC.
 
 use super::Roles;
 use crate::grpc::{Clocks, Local, Peers};
@@ -15,18 +15,18 @@ use router::ports::{ClockEstimate, Freshness, PortError, Shards};
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// All shards, as reached from this node.
+/// Access to all shards from this node.
 #[derive(Clone)]
 pub(crate) struct ShardPort {
     /// This node.
     pub(crate) me: NodeId,
-    /// Its own shards.
+    /// The local replicas.
     pub(crate) local: Arc<dyn Local>,
     /// The other nodes.
     pub(crate) peers: Arc<Peers>,
-    /// Leaders' clocks, followed.
+    /// Estimates of the shard leaders' clocks.
     pub(crate) clocks: Arc<Clocks>,
-    /// Who leads, by this node's replicas.
+    /// The leaders according to the local replicas.
     pub(crate) roles: Roles,
 }
 
@@ -72,7 +72,7 @@ impl Shards for ShardPort {
         if node == self.me {
             return self.local.read(shard, auction, fresh).await;
         }
-        // What is over stays as it is: the leader isn't asked for what this node has itself.
+        // An auction's final state is immutable, so a local copy satisfies a linearizable read.
         if fresh == Freshness::Linear
             && let Some(view) = self.local.past(shard, auction).await
         {
@@ -198,11 +198,11 @@ impl Shards for ShardPort {
     }
 }
 
-/// Feeds the clocks of shards that this node leads into its own estimates, as if by a ping without a way to go.
+/// Feeds the clocks of the shards that this node leads into `clocks`, like a ping with zero RTT.
 pub(crate) async fn follow_own_clocks(me: NodeId, local: Arc<dyn Local>, clocks: Arc<Clocks>) {
     loop {
         match local.at_rest() {
-            // Looked at now and then, so that an end of the host is seen.
+            // The timeout lets the loop notice a host shutdown.
             Some(mut woken) => {
                 let _ = tokio::time::timeout(crate::grpc::REST, woken.changed()).await;
             }

@@ -1,15 +1,15 @@
-//! Video at this node (`sfu::Media`), and what media and auction tell each other: events only.
+//! The edge's `Streams` port over `sfu::Media`, and the exchange of events between the media plane and auctions.
 //!
 //! ```text
-//!   seller's stream up/down --StreamEvent--> `tell`: a command to the auction's shard, as SYSTEM, until it is judged
-//!   auction's `stream` event --feed-->       `follow_origin`: Media::set_origin, while its video is carried here
+//!   seller's stream up/down --StreamEvent--> `tell`: a command to the auction's shard, as SYSTEM, retried
+//!   auction's `stream` event --feed-->       `follow_origin`: Media::set_origin, while this node carries the video
 //! ```
 //!
-//! Every node that carries an auction's video follows, also one that only relays it: or its children, who ask it by what
-//! they know, would be kept at an origin that the seller has left.
+//! Every node that carries an auction's video follows its feed, even a pure relay. Otherwise the relay would keep its
+//! downstream nodes on an origin that the seller has left.
 //!
-//! A stream event is a fact: it is told until the shard has judged it, whoever leads meanwhile, in the order in which
-//! it happened. Its command id is the stream's, so that telling it twice is telling it once.
+//! Stream events are delivered at least once and in order per auction, across leader changes. The idempotency key is
+//! derived from the stream id, so a duplicate has no effect.
 
 use super::ShardPort;
 use crate::metrics;
@@ -27,16 +27,16 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use tracing::Instrument as _;
 
-/// Stream events that are being told at once; beyond it the media plane's own queue waits.
+/// Maximum stream events in flight. Beyond it, backpressure reaches the media plane.
 const TELLING_MAX: usize = 256;
-/// Wait between two attempts to tell.
+/// Retry delay.
 const AGAIN: Duration = Duration::from_millis(50);
-/// An event that nobody would hear for this long is given up: the auction's shard has been gone for as long.
+/// An event is dropped if its shard is unavailable for this long.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// How often a followed auction is checked for still having video here.
+/// Interval for checking whether this node still carries a followed auction's video.
 const IDLE_CHECK: Duration = Duration::from_secs(10);
 
-/// Video at this node.
+/// The adapter for this node's media plane.
 #[derive(Clone)]
 pub(crate) struct StreamPort {
     pub(super) media: Media,
@@ -53,7 +53,7 @@ fn port_error(error: MediaError) -> PortError {
 }
 
 impl StreamPort {
-    /// Over this media plane.
+    /// Creates the adapter for `media`.
     pub(crate) fn new(media: Media, shards: ShardPort, map: watch::Receiver<Arc<ClusterMap>>) -> StreamPort {
         StreamPort {
             media,
@@ -63,7 +63,7 @@ impl StreamPort {
         }
     }
 
-    /// Tells auctions of their streams until the media plane ends. Events of one auction stay in order.
+    /// Submits stream events to their auctions, in order per auction, until the media plane stops.
     pub(crate) async fn tell_all(self, mut events: mpsc::Receiver<StreamEvent>) {
         let room = Arc::new(Semaphore::new(TELLING_MAX));
         let mut newest: HashMap<String, JoinHandle<()>> = HashMap::new();
@@ -77,7 +77,7 @@ impl StreamPort {
             let (auction, port) = (auction.clone(), self.clone());
             let telling = tokio::spawn(async move {
                 if let Some(before) = before {
-                    // However the earlier one ended, this one is next.
+                    // Wait for the previous event, whatever its outcome.
                     let _ = before.await;
                 }
                 port.tell(event).await;
@@ -87,7 +87,7 @@ impl StreamPort {
         }
     }
 
-    /// Follows each auction whose video this node comes to carry, until the media plane ends.
+    /// Follows the origin of each auction whose video this node carries, until the media plane stops.
     pub(crate) async fn follow_all(self) {
         let mut carried = self.media.streams_added();
         while carried.changed().await.is_ok() {
@@ -98,7 +98,7 @@ impl StreamPort {
         }
     }
 
-    /// Tells an auction of one event, until it is judged.
+    /// Submits one stream event, and retries until it gets a verdict or `PATIENCE` expires.
     pub(super) async fn tell(&self, event: StreamEvent) {
         let me = self.shards.me.0;
         let (auction, stream, up) = match event {
@@ -143,7 +143,7 @@ impl StreamPort {
         span.in_scope(|| tracing::info!(result, "stream event told"));
     }
 
-    /// Asks around until some leader has judged the command.
+    /// Retries until the command gets a verdict. Tries the leader hint, the known leader, or else each replica in turn.
     async fn until_judged(&self, command: &Command) -> Result<(), auction::Reason> {
         let mut hint = None;
         for attempt in 0_usize.. {
@@ -169,7 +169,7 @@ impl StreamPort {
         Ok(())
     }
 
-    /// Follows where an auction's stream comes in, once per auction, while it has video here.
+    /// Spawns at most one task per auction, which tracks the stream's origin while this node carries the video.
     fn follow_origin(&self, auction: &AuctionId) {
         if !self.following.lock().insert(auction.clone()) {
             return;
@@ -190,7 +190,7 @@ impl StreamPort {
         });
     }
 
-    /// One feed's worth; true if the auction is over.
+    /// Applies origin changes from one feed subscription until it ends. Returns true if the auction has closed.
     async fn origin_until_broken(&self, auction: &AuctionId) -> bool {
         let map = self.map.borrow().clone();
         let shard = placement::shard_of(auction.as_str(), map.shards);
