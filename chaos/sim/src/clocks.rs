@@ -1,54 +1,54 @@
-//! Clocks that stray, judged: who is wrong must be told apart, and nobody else.
+//! Invariant S10: clock skew detection flags the faulty node and no other.
 //!
 //! ```text
-//!   all the while     a node whose clocks were right is accused, with at most one other that was wrong    S10
-//!   after the show    one clock goes wrong, nothing else is:
-//!                     accused within CAUGHT_MS --> leads nothing within GIVEN_MS --> mended: trusted within TRUSTED_MS
+//!   throughout       no node with correct clocks is flagged, unless two or more other clocks are faulty
+//!   after the load   one clock is skewed, with no other fault:
+//!                    flagged (CAUGHT_MS) --> leads nothing (GIVEN_MS) --> repaired --> cleared (TRUSTED_MS)
 //! ```
 //!
-//! No freeze, no lost message, no slow network and no restart excuses an accusation: what nodes say of each other's clocks
-//! takes errors off first (`raft_store::clock::compare`). Two clocks that are wrong at once do: the third may then look
-//! like the stray, and nobody can tell.
+//! Freezes, message loss, latency and restarts do not excuse a false positive, because the detector subtracts the
+//! measurement error first (`raft_store::clock::compare`). Two simultaneously faulty clocks do: the correct one can
+//! then look like the outlier.
 
 use super::{cluster::Cluster, overseer::Seen};
 use client::Dice;
 use raft_store::{Host, Unfit};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A rate of 7,500 ppm is 50 ms in 7 s; the bound is 50 ms surely, within a window of 10 s.
+/// Detection deadline. The smallest injected drift, 7,500 ppm, reaches the threshold (50 ms within 10 s) after 7 s.
 pub(super) const CAUGHT_MS: u64 = 14_000;
-/// From the accusation to the last leadership's end.
+/// Deadline for a flagged node to give up all its leaderships.
 pub(super) const GIVEN_MS: u64 = 5_000;
-/// The window, and a bit. At rest, where nodes speak of their clocks once a second, twenty words are as many seconds.
+/// Deadline to clear a repaired node: the detector's window plus a margin. Quiesced nodes sample once a second.
 pub(super) const TRUSTED_MS: u64 = 30_000;
-/// A clock that was wrong at a moment counts as wrong for so long.
+/// How long a clock still counts as faulty after its repair.
 const WRONG_FOR_MS: u64 = TRUSTED_MS;
-/// Half of what is caught (0.5 %) can't be accused, whatever else there is.
+/// Drift up to this rate counts as correct. It is under half the threshold of 0.5 %, so it must never be flagged.
 const FINE_PPM: i64 = 1_000;
 
-/// What is remembered of each machine's clocks.
+/// Tracks which machines have had faulty clocks.
 pub(super) struct Clocks {
     dice: Dice,
-    /// When each was last seen to be wrong, ms.
+    /// When each machine's clock was last faulty, in ms.
     wrong: BTreeMap<usize, u64>,
-    /// Whose clock goes wrong after the show.
+    /// The machine whose clock is skewed in the final phase.
     stray: Option<usize>,
     told: BTreeSet<usize>,
 }
 
-/// Whether a node says that its clocks stray.
+/// Whether a node reports itself degraded because of its clocks.
 fn says_so(host: &Host) -> bool {
     let of_clocks = [Unfit::ClockRate, Unfit::ClockStep, Unfit::WallTime];
     host.unfit().borrow().iter().any(|why| of_clocks.contains(why))
 }
 
-/// Whether the node at a place says that its clocks stray.
+/// Whether the machine at index `at` has flagged its own clocks.
 pub(super) fn accused(cluster: &Cluster, at: usize) -> bool {
     let said = cluster.ask(|_, host| says_so(host));
     said.get(at).copied().flatten() == Some(true)
 }
 
-/// Whether the node at a place leads no shard, by its own word.
+/// Whether the machine at index `at` reports that it leads no shard.
 pub(super) fn leads_nothing(cluster: &Cluster, at: usize) -> bool {
     let leads = |node, host: &Host| {
         let mut leaders = host.leaders().into_iter();
@@ -67,7 +67,7 @@ impl Clocks {
         }
     }
 
-    /// Who is accused now, and might be.
+    /// Records a violation for each node that is flagged although its clocks are correct.
     pub(super) fn look(&mut self, cluster: &Cluster, seen: &mut Seen) {
         let now = cluster.now_ms;
         for (at, machine) in cluster.machines.iter().enumerate() {
@@ -90,7 +90,7 @@ impl Clocks {
         }
     }
 
-    /// Makes one machine's clock wrong: which, and how.
+    /// Skews a random machine's clock. Returns its index and a description of the fault.
     pub(super) fn fault(&mut self, cluster: &mut Cluster) -> (usize, String) {
         let at = self.dice.below(cluster.begun as u64) as usize;
         self.stray = Some(at);

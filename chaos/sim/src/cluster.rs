@@ -1,19 +1,18 @@
-//! The simulated world: machines with processes, a network between them, and one clock that everything else is measured by.
+//! The simulated cluster: machines, their processes, the network and the global simulation clock.
 //!
 //! ```text
-//!   a millisecond:  network and edges (turmoil) --> each machine's process, in turn, for as long as *its* clock moved
-//!                                                      frozen: not at all, then all at once
-//!                                                      fast or slow: now and then a ms more or less
+//!   each 1 ms tick:  network and edges (turmoil) --> each process in turn, for as long as its own clock advanced
+//!                                                       frozen: no time, then all the missed time at once
+//!                                                       drifting: occasionally 1 ms more or less
 //! ```
 //!
-//! A process is a runtime of its own, with its own paused time: timers, sleeps, openraft's elections and the shard's clock
-//! all see what this machine's crystal says, and nothing can be forgotten. Whatever asks the operating system for the time
-//! is told the same (`doors`).
+//! Each process is a separate tokio runtime with paused time, so its timers, openraft's elections and the shard clock
+//! all follow that machine's clock. The libc shim (`doors`) returns the same time.
 //!
-//! Why not a turmoil host: turmoil ticks every host alike, and a process that can't be stopped for a second while its
-//! kernel lives, or run at another rate, can't be lied to by its clock.
+//! Processes are not turmoil hosts, because turmoil advances all hosts equally. It could neither freeze a process while
+//! its kernel keeps running nor give it a drifting clock.
 //!
-//! Deliberately absent: when to do what (`nemesis`).
+//! `nemesis` schedules the faults.
 
 use super::{
     doors, nic,
@@ -27,30 +26,30 @@ use tokio::{
     task::JoinHandle,
 };
 
-/// Real time at the beginning of every run, ns: the wall's clock of a machine that isn't lied to.
+/// The true Unix time at the start of every run.
 const EPOCH_NS: i64 = 1_750_000_000_000_000_000;
 const MS: i64 = 1_000_000;
-/// The longest that a message is under way where nothing is wrong.
+/// Maximum one-way latency of a healthy network.
 pub(super) const LATENCY_MAX_MS: u64 = 4;
 
-/// One machine.
+/// A simulated machine: one node process and its clocks.
 pub(super) struct Machine {
     pub(super) start: Start,
-    /// None: it is down.
+    /// `None` while the process is down.
     process: Option<(Runtime, JoinHandle<String>)>,
     lives: u64,
-    /// How much faster its crystal is, parts per million.
+    /// Clock drift. Positive is fast.
     pub(super) rate_ppm: i64,
-    /// ppm of a millisecond that its clock owes.
+    /// Fraction of a millisecond carried over to the next tick, in millionths.
     owed: i64,
-    /// Its monotonic clock, ms.
+    /// The machine's monotonic clock.
     mono_ms: i64,
-    /// Its wall clock's error, ms.
+    /// Offset of the wall clock from true time.
     pub(super) wall_error_ms: i64,
     pub(super) frozen: bool,
-    /// It runs for one ms in so many.
+    /// CPU starvation: with `Some(n)`, the process runs on only one tick in `n`.
     pub(super) stutter: Option<u64>,
-    /// ms that passed while it couldn't run.
+    /// Time that has passed since the process last ran.
     missed_ms: u64,
 }
 
@@ -70,15 +69,15 @@ impl Machine {
         }
     }
 
-    /// What the process asks the system for.
+    /// Sets the libc shim to this machine's clocks.
     fn clocks(&self, now_ms: u64) {
         let wall = EPOCH_NS + (now_ms as i64 + self.wall_error_ms) * MS;
-        // No machine's uptime is another's.
+        // Give each machine a different monotonic origin.
         let boot = (self.start.node as i64 + 1) * 1_000_000;
         doors::set((boot + self.mono_ms) * MS, wall);
     }
 
-    /// Starts the process, with a seed of its own.
+    /// Starts the process. Its runtime's RNG is seeded from the run's seed, the node id and the boot count.
     pub(super) fn boot(&mut self, seed: u64, now_ms: u64) -> std::io::Result<()> {
         self.lives += 1;
         self.clocks(now_ms);
@@ -100,7 +99,7 @@ impl Machine {
         Ok(())
     }
 
-    /// The process is gone; the disk keeps what a disk keeps.
+    /// Kills the process. With `power`, the disk also loses unsynced writes.
     pub(super) fn kill(&mut self, power: bool, now_ms: u64) {
         let Some((runtime, _)) = self.process.take() else {
             return;
@@ -113,7 +112,7 @@ impl Machine {
         (self.frozen, self.missed_ms) = (false, 0);
     }
 
-    /// One millisecond of the world.
+    /// Runs the machine for one millisecond of simulation time.
     fn tick(&mut self, now_ms: u64) {
         self.owed += 1_000_000 + self.rate_ppm;
         let ms = (self.owed / 1_000_000).max(0);
@@ -129,7 +128,7 @@ impl Machine {
         if let Some((runtime, _)) = &self.process {
             runtime.block_on(async {
                 if missed > 0 {
-                    // What was frozen finds it all past at once, not ms by ms.
+                    // A resumed process sees the missed time as a single jump.
                     tokio::time::advance(Duration::from_millis(missed)).await;
                 }
                 if ms > 0 {
@@ -139,7 +138,7 @@ impl Machine {
         }
     }
 
-    /// Why the process ended by itself, if it did.
+    /// The exit reason, if the process has exited on its own.
     fn ended(&mut self) -> Option<String> {
         let (runtime, main) = self.process.as_mut()?;
         if !main.is_finished() {
@@ -149,18 +148,18 @@ impl Machine {
     }
 }
 
-/// All machines, and the network.
+/// All machines and the network.
 pub(super) struct Cluster {
     pub(super) net: turmoil::Sim<'static>,
     pub(super) machines: Vec<Machine>,
-    /// So many of them, the first, have ever been on.
+    /// Number of machines that have ever been booted. They are a prefix of `machines`.
     pub(super) begun: usize,
     seed: u64,
     pub(super) now_ms: u64,
 }
 
 impl Cluster {
-    /// Machines that are off.
+    /// Creates the cluster with no process running.
     pub(super) fn new(seed: u64, starts: impl IntoIterator<Item = Start>) -> Cluster {
         doors::set(MS, EPOCH_NS);
         let mut net = turmoil::Builder::new()
@@ -192,7 +191,7 @@ impl Cluster {
         self.machines[at].boot(seed, now)
     }
 
-    /// The process dies; with `power` its kernel, too.
+    /// Kills a process. With `power`, its kernel (the turmoil host) crashes too.
     pub(super) fn kill(&mut self, at: usize, power: bool) {
         let now = self.now_ms;
         self.machines[at].kill(power, now);
@@ -202,7 +201,7 @@ impl Cluster {
         }
     }
 
-    /// The machine is on again.
+    /// Restarts a machine after `kill`.
     pub(super) fn revive(&mut self, at: usize, power: bool) -> std::io::Result<()> {
         if power {
             self.outside();
@@ -211,7 +210,7 @@ impl Cluster {
         self.boot(at)
     }
 
-    /// One millisecond; tells which processes ended by themselves, and why.
+    /// Advances the simulation by 1 ms. Returns the index and exit reason of each process that exited on its own.
     pub(super) fn tick(&mut self) -> Result<Vec<(usize, String)>, String> {
         self.now_ms += 1;
         self.outside();
@@ -224,7 +223,7 @@ impl Cluster {
         Ok(ended)
     }
 
-    /// The same where no process has a reason to end: one that does is an error, and so is a panic.
+    /// Like `tick`, but any process exit or panic is an error.
     pub(super) fn calm_tick(&mut self) -> Result<(), String> {
         if let Some((at, why)) = self.tick()?.first() {
             return Err(format!("S5: node {} ended by itself: {why}", at + 1));
@@ -232,7 +231,7 @@ impl Cluster {
         super::panicked().map_or(Ok(()), |panic| Err(format!("S5: panic: {panic}")))
     }
 
-    /// Has a node's process do something, with its host.
+    /// Spawns a task on a node's runtime, with access to its `Host`. Returns `None` if the node is down.
     pub(super) fn spawn<F>(&self, at: usize, work: impl FnOnce(Host) -> F) -> Option<JoinHandle<F::Output>>
     where
         F: Future<Output: Send> + Send + 'static,
@@ -246,14 +245,14 @@ impl Cluster {
         Some(task)
     }
 
-    /// Whoever is no machine has a right clock.
+    /// Sets the libc shim to true time, for code that runs outside any machine.
     fn outside(&self) {
         let now = self.now_ms as i64 * MS;
         doors::set(MS + now, EPOCH_NS + now);
     }
 
-    /// Asks each node's host, where there is one, as its own process would: a host that is asked the time from outside
-    /// would read another clock.
+    /// Calls `question` on each node's `Host`, and gives `None` for nodes that are down. The call runs inside the
+    /// node's runtime, because the host would otherwise read the wrong clock.
     pub(super) fn ask<T>(&self, mut question: impl FnMut(u64, &Host) -> T) -> Vec<Option<T>> {
         let answers = self.machines.iter().map(|machine| {
             let host = machine.start.host.lock().clone()?;

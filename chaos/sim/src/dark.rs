@@ -1,22 +1,21 @@
-//! The dark: every shard rests, nobody wants one, and a machine loses its power without a word.
+//! Scenario: a machine silently loses power while every shard is quiesced.
 //!
-//! Nothing is said by then but a pulse twice a second between nodes, and no connection is refused or ended: messages to the
-//! machine that is gone just go nowhere. So only silence can tell, and everything after it is a chain of waits:
+//! The only traffic is the node heartbeat, twice a second. No connection is refused or reset, and messages to the dead
+//! machine just vanish. Failover therefore depends on the failure detector's timeouts alone:
 //!
 //! ```text
-//!   all rest, all calm --power off-->  silence  --held for lost-->  its shards are stood for, some at a look  --> led
-//!                          |          (`lost_at_rest`)                 (`at_once`)
-//!                          '--somebody wants one of its shards--> silence --> lost --> stood for --> served
-//!                                                       (`lost_when_wanted`)
+//!   all quiesced --power off--> silence --declared dead--> elections, a few per tick --> new leaders
+//!                    |      (`lost_at_rest`)                    (`at_once`)
+//!                    '--a client needs one of its shards--> silence --> declared dead --> election --> served
+//!                                                     (`lost_when_wanted`)
 //! ```
 //!
-//! What is judged, each bound from the nodes' own options in simulated time: D1 the machine is held for lost in time by
-//! every survivor, and no survivor is; D2 the command is served in time; D3 its shards are led by survivors in time, at
-//! most `at_once` elections begin at a node's look, and nobody else's shard changes hands; D4 all rest again.
-//! The seed says when, who, and in every second one, when a shard is wanted and which. That silence isn't believed, or that
-//! all stand together, are mistakes that can be planted (`plants`).
+//! The seed picks the time and the machine, and even seeds add the client. Deadlines follow from the nodes' options:
 //!
-//! Deliberately absent: people, edges, other faults. `run` has those; but there somebody always wants something.
+//! - D1: every survivor declares the machine dead in time, and no survivor is declared dead.
+//! - D2: the client's command is served in time.
+//! - D3: survivors take over its shards in time, at most `at_once` per tick, and other shards keep their term.
+//! - D4: all shards quiesce again.
 
 use super::{
     cluster::{Cluster, LATENCY_MAX_MS},
@@ -34,36 +33,36 @@ use std::{collections::BTreeMap, fmt::Write as _, sync::Arc, time::Duration};
 use tokio::task::JoinHandle;
 
 const NODES: u64 = 3;
-/// Shards of auctions. With three nodes a third of them is led by the machine that goes, and stood for by two.
+/// Number of auction shards. The failing machine leads a third of them.
 const SHARDS: u32 = 24;
-/// Elections at one look: few, so that a third of the shards takes several.
+/// Elections per node and tick. Small, so that the failover takes several ticks.
 const AT_ONCE: usize = 2;
-/// Until every shard is led from home, and all rest.
+/// Deadline for all shards to reach their preferred leaders and quiesce.
 const SETTLED_MS: u64 = 60_000;
-/// Nodes are calm this long before the power goes.
+/// Minimum idle time before the power loss.
 const CALM_MS: u64 = 3_000;
-/// A message there, what it needs on the disk (2 ms), and the answer; at each end and each disk a tick to be noticed.
+/// One replication round trip: two network hops, a 2 ms disk write, and a tick at each endpoint and disk.
 pub(super) const TRIP_MS: u64 = 2 * LATENCY_MAX_MS + 2 + 6;
-/// To be asked, to be voted for, to have it confirmed, the marker of the office, the command.
+/// Round trips from failover to a response: pre-vote, vote, leadership confirmation, the no-op and the command.
 const TRIPS: u64 = 5;
 
-/// What the nodes' options promise, ms.
+/// Deadlines derived from the Raft options, in ms.
 struct Bounds {
-    /// Until a survivor holds the machine for lost.
+    /// From the power loss until a survivor declares the machine dead.
     lost: u64,
-    /// Until a command is served, from the moment at which its shard is wanted.
+    /// From the first request for a shard until its command is served.
     served: u64,
-    /// Until all its shards are led, from the moment at which the last survivor holds it for lost.
+    /// From the last survivor's detection until all the machine's shards have new leaders.
     led: u64,
-    /// Until all rest again.
+    /// Until all shards have quiesced again.
     rested: u64,
 }
 
 impl Bounds {
     fn of(raft: &RaftOptions, led: usize) -> Bounds {
         let look = ms(raft.heartbeat / 2);
-        // Who comes second stands a step later; and once more where two stood for one shard together, or one asked a voter
-        // that hadn't held the leader for lost yet: it is silent for as long as a vote is kept back.
+        // The second candidate campaigns one step later. `again` allows for one more election, after a split vote or
+        // after a voter that still trusted the old leader withheld its vote.
         let step = ms(raft.election_min / 2);
         let looks = led.div_ceil(raft.at_once) as u64 * look;
         let again = ms(raft.election_max) + 2 * step;
@@ -80,10 +79,10 @@ fn ms(time: Duration) -> u64 {
     time.as_millis() as u64
 }
 
-/// Somebody wants a shard that the machine led.
+/// A client request for a shard that the failed machine led.
 struct Wish {
     at_ms: u64,
-    /// The survivor that is asked.
+    /// Index of the survivor that receives the request.
     edge: usize,
     shard: ShardId,
     asked: bool,
@@ -99,7 +98,7 @@ struct Dark {
     text: String,
 }
 
-/// Runs a seed, on a fresh thread after `doors::begin`: once in a process.
+/// Runs the scenario for one seed. Call it once per process, on a new thread, after `doors::begin`.
 pub(super) fn run(seed: u64) -> run::Outcome {
     raft_store::sim::begin();
     let mut dark = Dark::new(seed);
@@ -129,7 +128,7 @@ impl Dark {
         }
     }
 
-    /// Something happened, or is wrong: part of the trace.
+    /// Adds a line to the report and to the trace hash.
     fn note(&mut self, what: &str) {
         let line = format!("{} ms: {what}", self.cluster.now_ms);
         self.trace.update(&line);
@@ -163,13 +162,13 @@ impl Dark {
         let led = led_by(&self.cluster, gone);
         let raft = node::raft(&self.cluster.machines[gone].start);
         let bounds = Bounds::of(&raft, led.len());
-        // In every second seed; before it would be told anyway.
-        // (Silence is told three pauses after the last word, which was one ago at most.)
+        // Even seeds request a shard before the idle failure detector would fire. It fires three heartbeat intervals
+        // after the last heartbeat, which is at most one interval old.
         let wish = seed
             .is_multiple_of(2)
             .then(|| self.wish(gone, &led, ms((raft.lost_at_rest() - raft.election_max) / 2)));
         self.note(&format!("node {} goes dark, and led {} shards", gone + 1, led.len()));
-        // First the network: not even the end of a connection is heard.
+        // Hold the network first, so that peers do not even see the connections close.
         nemesis::each(&self.cluster, gone, &[], |net, a, b| net.hold(a, b));
         self.cluster.kill(gone, true);
         self.watch(gone, &led, &bounds, wish)?;
@@ -190,7 +189,7 @@ impl Dark {
         }
     }
 
-    /// From the end of the power until all is as it was, or too late.
+    /// Runs from the power loss until the failover is complete or a deadline passes.
     fn watch(
         &mut self,
         gone: usize,
@@ -245,7 +244,7 @@ impl Dark {
         Ok(())
     }
 
-    /// Who holds whom for lost.
+    /// Records when each survivor declares the machine dead. Declaring a survivor dead violates D1.
     fn hear(&mut self, gone: usize, lost: &mut BTreeMap<usize, u64>) {
         let hears = |_, host: &Host| -> Vec<bool> { (1..=NODES).map(|node| host.hears(NodeId(node))).collect() };
         for (at, hears) in self.cluster.ask(hears).into_iter().enumerate() {
@@ -262,7 +261,7 @@ impl Dark {
         }
     }
 
-    /// Elections that began at this moment. Between two moments with any at a node lies a look of its own.
+    /// Checks how many elections each node started in this millisecond. A node ticks at most once in that time.
     fn stands(&mut self) {
         let mut count: BTreeMap<u64, usize> = BTreeMap::new();
         for (node, shard) in raft_store::sim::stood() {
@@ -275,7 +274,7 @@ impl Dark {
         }
     }
 
-    /// The command, as the survivor's edge sees to it: its shard is wanted, and as soon as somebody leads, it goes there.
+    /// Acts as the survivor's edge: signals demand for the shard, and submits the command once there is a leader.
     fn serve(&mut self, wish: &mut Wish) {
         let now = self.cluster.now_ms;
         if now < wish.at_ms || wish.served_ms.is_some() {
@@ -310,7 +309,7 @@ impl Dark {
     }
 }
 
-/// Every shard is led from home by everybody's word, and rests everywhere.
+/// Whether all nodes agree that every shard has its preferred leader, and all replicas are quiesced.
 fn at_home(cluster: &Cluster) -> bool {
     let home = |_, host: &Host| {
         let map = host.map().borrow().clone();
@@ -324,13 +323,13 @@ fn at_home(cluster: &Cluster) -> bool {
     home && all_rest(cluster)
 }
 
-/// Every replica rests at every machine that is on.
+/// Whether every replica on every running machine is quiesced.
 fn all_rest(cluster: &Cluster) -> bool {
     let rest = cluster.ask(|_, host| host.at_rest().is_some());
     rest.into_iter().flatten().all(|rests| rests)
 }
 
-/// Replicas that don't rest: (node, shard, term, leader).
+/// The replicas that are not quiesced, as (node, shard, term, leader).
 fn awake(cluster: &Cluster) -> Vec<(u64, u32, u64, Option<u64>)> {
     let awake = |node: u64, host: &Host| -> Vec<_> {
         let awake = host.status().into_iter().filter(|group| !group.resting);
@@ -341,7 +340,7 @@ fn awake(cluster: &Cluster) -> Vec<(u64, u32, u64, Option<u64>)> {
     cluster.ask(awake).into_iter().flatten().flatten().collect()
 }
 
-/// The shards that a machine leads, and their terms.
+/// The shards that a machine leads, with their terms.
 fn led_by(cluster: &Cluster, at: usize) -> BTreeMap<ShardId, u64> {
     let node = NodeId(at as u64 + 1);
     let leaders = cluster
@@ -352,7 +351,7 @@ fn led_by(cluster: &Cluster, at: usize) -> BTreeMap<ShardId, u64> {
     led.map(|(shard, term, _)| (shard, term)).collect()
 }
 
-/// The terms of all other shards, at each machine that is on.
+/// The terms of the shards not in `led`, on each running machine.
 fn terms(cluster: &Cluster, led: &BTreeMap<ShardId, u64>) -> Vec<BTreeMap<ShardId, u64>> {
     let leaders = cluster.ask(|_, host| host.leaders()).into_iter().flatten();
     let others = leaders.map(|leaders| {
@@ -362,7 +361,7 @@ fn terms(cluster: &Cluster, led: &BTreeMap<ShardId, u64>) -> Vec<BTreeMap<ShardI
     others.collect()
 }
 
-/// Whether all these shards are led by somebody else, by everybody's word.
+/// Whether every running node knows a leader other than `gone` for each shard in `led`.
 fn led_by_others(cluster: &Cluster, gone: usize, led: &BTreeMap<ShardId, u64>) -> bool {
     let gone = NodeId(gone as u64 + 1);
     cluster
@@ -377,7 +376,7 @@ fn led_by_others(cluster: &Cluster, gone: usize, led: &BTreeMap<ShardId, u64>) -
         })
 }
 
-/// An auction that lies in a shard, to be created.
+/// A command that creates an auction whose id hashes to `shard`.
 fn create(shard: ShardId) -> Command {
     let name = (0..).map(|n| format!("lot-{n}"));
     let lot = name

@@ -1,18 +1,16 @@
-//! The two doors by which the real world gets into a process that asks for nothing else: clocks and chance.
+//! A libc shim that makes time and randomness deterministic by interposing `clock_gettime` and `getrandom`.
 //!
 //! ```text
-//!   std::time, hash maps' keys, rand, … --> clock_gettime, getrandom --> here --> the simulated node's clock | the seed
-//!                                                                          '--> the kernel, before `begin`
+//!   std::time, HashMap keys, rand, … --> clock_gettime, getrandom --> shim --> simulated clock, seeded RNG
+//!                                                                       '--> the kernel, before `begin`
 //! ```
 //!
-//! Why at libc's door and not by a parameter: time and chance are taken in a hundred places, most of them in other
-//! people's crates, and the one that was forgotten is the one that makes a seed unrepeatable. Here none can be forgotten,
-//! and the product's code needs no seam for it.
+//! Time and randomness are read in many places, mostly in dependencies, and missing one would make seeds
+//! irreproducible. Interposing at libc catches them all, and the product code needs no injection points.
 //!
-//! A simulation is a process of its own and lives on one thread; once begun it never ends.
-//!
-//! Deliberately absent: processor clocks (they are measured, never acted on).
-#![allow(unsafe_code)] // Two functions of C, told apart by the linker: there is no safe way to be them.
+//! A simulation runs on one thread of its own process, and the shim stays active once enabled. CPU-time clocks pass
+//! through to the kernel, because they only feed measurements.
+#![allow(unsafe_code)] // Overriding libc symbols at link time cannot be done in safe Rust.
 
 use libc::{c_int, c_uint, c_void, clockid_t, size_t, ssize_t, timespec};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -22,19 +20,19 @@ static CHANCE: AtomicU64 = AtomicU64::new(0);
 static MONO_NS: AtomicI64 = AtomicI64::new(0);
 static WALL_NS: AtomicI64 = AtomicI64::new(0);
 
-/// From now on this process has no clock but `set`'s and no chance but the seed's.
+/// Enables the shim. From now on time comes from `set`, and randomness from `seed`.
 pub(super) fn begin(seed: u64) {
     CHANCE.store(seed, Ordering::Relaxed);
     BEGUN.store(true, Ordering::Relaxed);
 }
 
-/// What whoever asks now is told: ns of a monotonic clock, and of the wall's.
+/// Sets the times that the monotonic clock and the wall clock return.
 pub(super) fn set(mono_ns: i64, wall_ns: i64) {
     MONO_NS.store(mono_ns, Ordering::Relaxed);
     WALL_NS.store(wall_ns, Ordering::Relaxed);
 }
 
-/// splitmix64.
+/// The next output of the `SplitMix64` generator.
 fn chance() -> u64 {
     let state = CHANCE.load(Ordering::Relaxed).wrapping_add(0x9e37_79b9_7f4a_7c15);
     CHANCE.store(state, Ordering::Relaxed);
@@ -43,17 +41,17 @@ fn chance() -> u64 {
     z ^ (z >> 31)
 }
 
-/// As libc's.
+/// Replaces libc's `getrandom`.
 ///
 /// # Safety
-/// `buffer` has room for `len` bytes.
+/// `buffer` must be valid for writes of `len` bytes.
 #[unsafe(no_mangle)]
 pub(super) unsafe extern "C" fn getrandom(buffer: *mut c_void, len: size_t, flags: c_uint) -> ssize_t {
     if !BEGUN.load(Ordering::Relaxed) {
-        // SAFETY: the caller's promise, passed on.
+        // SAFETY: the system call has the same contract as this function.
         return unsafe { libc::syscall(libc::SYS_getrandom, buffer, len, flags) as ssize_t };
     }
-    // SAFETY: the caller's promise.
+    // SAFETY: the caller guarantees that `buffer` is valid for writes of `len` bytes.
     let out = unsafe { std::slice::from_raw_parts_mut(buffer.cast::<u8>(), len) };
     for chunk in out.chunks_mut(8) {
         chunk.copy_from_slice(&chance().to_le_bytes()[..chunk.len()]);
@@ -61,10 +59,10 @@ pub(super) unsafe extern "C" fn getrandom(buffer: *mut c_void, len: size_t, flag
     len as ssize_t
 }
 
-/// As libc's.
+/// Replaces libc's `clock_gettime`.
 ///
 /// # Safety
-/// `out` is a `timespec`.
+/// `out` must point to a writable `timespec`.
 #[unsafe(no_mangle)]
 pub(super) unsafe extern "C" fn clock_gettime(clock: clockid_t, out: *mut timespec) -> c_int {
     let told = match clock {
@@ -75,16 +73,16 @@ pub(super) unsafe extern "C" fn clock_gettime(clock: clockid_t, out: *mut timesp
         _ => &CPU,
     };
     if !BEGUN.load(Ordering::Relaxed) || std::ptr::eq(told, &CPU) {
-        // SAFETY: the caller's promise, passed on.
+        // SAFETY: the system call has the same contract as this function.
         return unsafe { libc::syscall(libc::SYS_clock_gettime, clock, out) as c_int };
     }
     let now = told.load(Ordering::Relaxed);
-    // SAFETY: the caller's promise.
+    // SAFETY: the caller guarantees that `out` points to a writable `timespec`.
     let out = unsafe { &mut *out };
     out.tv_sec = now.div_euclid(1_000_000_000);
     out.tv_nsec = now.rem_euclid(1_000_000_000);
     0
 }
 
-/// Stands for every clock that isn't ours.
+/// Sentinel for clocks that are not simulated. Only its address is used.
 static CPU: AtomicI64 = AtomicI64::new(0);

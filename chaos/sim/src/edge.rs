@@ -1,9 +1,9 @@
-//! An edge of a simulation: a machine that people's acts go out from, and answers come in to.
+//! A simulated edge: the host through which workload clients send commands and follow feeds.
 //!
-//! It does what the product's edges do with a command: to whoever is thought to lead, then where the hints say, again and
-//! again with the same id, until there is a verdict or the person's patience is over.
+//! Like the real router, it sends a command to the last known leader, follows leader hints, and retries with the same
+//! id until it gets a verdict or the client's timeout expires.
 //!
-//! Deliberately absent: caches, fan-out, limits. Those are `router`'s, and tested there.
+//! Caching, fan-out and rate limits are not modelled. `router` tests them.
 
 use super::{
     mail::{Answer, Ask, Letter, Post},
@@ -21,14 +21,14 @@ use tokio::{
 };
 use turmoil::net::UdpSocket;
 
-/// One sending of one question waits so long.
+/// Timeout of one attempt.
 const ATTEMPT: Duration = Duration::from_millis(600);
-/// Between two sendings that brought nothing.
+/// Delay before retrying a failed attempt.
 const PAUSE: Duration = Duration::from_millis(15);
-/// A feed that is silent for so long is left.
+/// A feed is considered dead after this much silence.
 const FEED_SILENCE: Duration = Duration::from_millis(1_000);
 
-/// What an edge's socket gives out.
+/// The edge's socket, with the pending calls and open feeds that share it.
 struct Desk {
     udp: UdpSocket,
     post: Post,
@@ -36,16 +36,16 @@ struct Desk {
     next: RefCell<u64>,
     calls: RefCell<BTreeMap<u64, oneshot::Sender<Answer>>>,
     feeds: RefCell<BTreeMap<u64, mpsc::UnboundedSender<(u64, Option<FeedItem>)>>>,
-    /// Whom each shard was last led by, as far as anyone here heard.
+    /// The last known leader of each shard.
     leaders: RefCell<BTreeMap<ShardId, u64>>,
 }
 
-/// The way out of an edge.
+/// A shared handle to one edge.
 #[derive(Clone)]
 pub(super) struct Edge(Rc<Desk>);
 
 impl Edge {
-    /// Opens the edge's socket, on a turmoil host.
+    /// Binds the edge's socket. Must run on a turmoil host.
     pub(super) async fn open(post: Post, show: Arc<Show>, first: u64) -> std::io::Result<Edge> {
         let edge = Edge(Rc::new(Desk {
             udp: UdpSocket::bind(("0.0.0.0", MAIL_PORT)).await?,
@@ -60,7 +60,7 @@ impl Edge {
         Ok(edge)
     }
 
-    /// Gives each letter that comes in to who waits for it.
+    /// Dispatches incoming messages to the waiting calls and feeds.
     async fn sort(self) {
         let mut stamp = [0; 8];
         while self.0.udp.recv_from(&mut stamp).await.is_ok() {
@@ -75,7 +75,7 @@ impl Edge {
                         let _ = viewer.send((n, item));
                     }
                 }
-                // Whoever reads it finds its end.
+                // Dropping the sender ends the reader's feed.
                 Some(Letter::Over(feed)) => drop(self.0.feeds.borrow_mut().remove(&feed)),
                 Some(Letter::Ask(..)) | None => {}
             }
@@ -93,7 +93,7 @@ impl Edge {
         let _ = self.0.udp.send_to(&stamp, (node::name(node), MAIL_PORT)).await;
     }
 
-    /// Asks a node; nothing: it said nothing in time.
+    /// Sends a request to a node. Returns `None` if there is no response within `patience`.
     pub(super) async fn ask(&self, node: u64, ask: Ask, patience: Duration) -> Option<Answer> {
         let call = self.number();
         let (answer, waits) = oneshot::channel();
@@ -104,13 +104,13 @@ impl Edge {
         answer.ok()?.ok()
     }
 
-    /// Who leads a shard, as far as is known here; or anyone.
+    /// The last known leader of a shard, or else a random node.
     pub(super) fn leader(&self, shard: ShardId, dice: &mut Dice) -> u64 {
         let known = self.0.leaders.borrow().get(&shard).copied();
         known.unwrap_or_else(|| self.0.show.any_node(dice))
     }
 
-    /// A command to its verdict, within a person's patience.
+    /// Retries a command until it gets a verdict. Returns `None` once the timeout `patience` expires.
     pub(super) async fn command(
         &self,
         shard: ShardId,
@@ -123,7 +123,7 @@ impl Edge {
             let node = self.leader(shard, dice);
             let left = until.saturating_duration_since(Instant::now()).min(ATTEMPT);
             if dice.chance(3) {
-                // The network, or an impatient edge, says it twice; only one answer is listened to.
+                // Simulate a duplicate delivery, whose response is ignored.
                 let echo = self.0.show.any_node(dice);
                 self.send(echo, Letter::Ask(0, Ask::Submit(shard, command.clone())))
                     .await;
@@ -152,7 +152,7 @@ impl Edge {
         None
     }
 
-    /// Follows an auction at a node.
+    /// Subscribes to an auction's feed on a node.
     pub(super) async fn follow(&self, node: u64, shard: ShardId, auction: &AuctionId, from: Option<Position>) -> Feed {
         let number = self.number();
         let (items, rx) = mpsc::unbounded_channel();
@@ -170,7 +170,7 @@ impl Edge {
     }
 }
 
-/// A feed from a node, in order.
+/// A feed subscription that puts its datagrams back in order.
 pub(super) struct Feed {
     edge: Edge,
     node: u64,
@@ -181,7 +181,7 @@ pub(super) struct Feed {
 }
 
 impl Feed {
-    /// The next item; nothing: the feed is dead, or so silent that it must be.
+    /// The next item, or `None` if the feed has ended or timed out.
     pub(super) async fn next(&mut self) -> Option<FeedItem> {
         let until = Instant::now() + FEED_SILENCE;
         loop {
@@ -191,7 +191,7 @@ impl Feed {
                     return item;
                 }
             }
-            // A gap isn't life: what comes after it doesn't move the deadline.
+            // Items after a gap do not extend the deadline, so a lost datagram ends the feed.
             let (n, item) = tokio::time::timeout_at(until, self.rx.recv()).await.ok()??;
             self.early.insert(n, item);
             if n == self.next && self.early[&n].is_none() {

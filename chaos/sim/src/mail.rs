@@ -1,45 +1,45 @@
-//! What edges and nodes of a simulation say to each other: a datagram carries a number, and here lies what it stands for.
+//! Simulated RPC between edges and nodes. A datagram carries only a message id, and the message stays in a shared
+//! store.
 //!
-//! Datagrams are lost, delayed and overtake each other as the simulated network likes; what lies here is never altered.
-//! Why no encoding: the wire between edge and node is `router`'s and `node`'s, and isn't under test. Between nodes it is,
-//! and there the real one is spoken.
+//! The simulated network drops, delays and reorders the datagrams, but never corrupts a message. Nothing is encoded,
+//! because the edge-to-node protocol is not under test. Traffic between nodes uses the real gRPC protocol.
 //!
-//! Deliberately absent: cleaning up. A lost letter lies here until the end of a run of some seconds.
+//! The message of a dropped datagram is never freed, which is acceptable in a run of a few seconds.
 
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, Position, Reply};
 use parking_lot::Mutex;
 use placement::{Change, ShardId};
 use std::{collections::BTreeMap, sync::Arc};
 
-/// A datagram: the number of a letter.
+/// A message id, which is the entire payload of a datagram.
 pub(super) type Stamp = [u8; 8];
 
-/// What an edge wants of a node.
+/// A request from an edge to a node.
 #[derive(Clone, Debug)]
 pub(super) enum Ask {
     Submit(ShardId, Command),
-    /// A linear read.
+    /// A linearizable read.
     Read(ShardId, AuctionId),
-    /// Events after a version, so many at most, as this node's replica has them.
+    /// Reads the local replica's events after a version, up to a limit.
     Export(ShardId, AuctionId, u64, usize),
-    /// A feed of its own number, from a position on.
+    /// Opens a feed with the given id, starting from a position.
     Follow(u64, ShardId, AuctionId, Option<Position>),
     Leave(u64),
-    /// An operator's change of the map.
+    /// An operator's change to the cluster map.
     Steer(Box<Change>),
-    /// An operator's hand-over of a shard, to this node.
+    /// Transfers a shard's leadership to the given node.
     HandOver(ShardId, u64),
 }
 
-/// What the node says to it.
+/// A node's response.
 #[derive(Clone, Debug)]
 pub(super) enum Answer {
     Reply(Reply),
     View(Option<Box<AuctionView>>),
-    /// There is no such auction, says a linear read.
+    /// A linearizable read found no such auction.
     NoSuch,
     Events(Option<Vec<Arc<Event>>>),
-    /// Whether an operator's wish came true.
+    /// Whether an operator's request succeeded.
     Done(bool),
 }
 
@@ -47,13 +47,13 @@ pub(super) enum Answer {
 pub(super) enum Letter {
     Ask(u64, Ask),
     Answer(u64, Answer),
-    /// The n-th of a feed; nothing in it: the feed is alive.
+    /// Feed id, sequence number and item. `None` is a keep-alive.
     Feed(u64, u64, Option<FeedItem>),
-    /// The node has no such feed, or has no more: its replica is elsewhere now.
+    /// The feed could not be opened or has ended, for example because the replica moved.
     Over(u64),
 }
 
-/// Where letters lie.
+/// The store of messages in flight, by id.
 #[derive(Clone, Default)]
 pub(super) struct Post(Arc<Mutex<(u64, BTreeMap<u64, Letter>)>>);
 
@@ -66,7 +66,7 @@ impl Post {
         n.to_le_bytes()
     }
 
-    /// Takes a letter out. A datagram that the network brings twice brings nothing the second time.
+    /// Removes and returns a message. A duplicated datagram gets `None`.
     pub(super) fn take(&self, stamp: Stamp) -> Option<Letter> {
         self.0.lock().1.remove(&u64::from_le_bytes(stamp))
     }

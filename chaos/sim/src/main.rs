@@ -1,22 +1,20 @@
-//! `chaos-sim`: the shards' real code in a simulated world. The same seed has the same trace, to the hash.
+//! `chaos-sim`: deterministic simulation testing of the real shard code. A seed always produces the same trace hash.
 //!
 //! ```text
-//!   chaos-sim --seeds 500  --> a process per seed, some at a time --> a line for each that fails, and how to replay it
+//!   chaos-sim --seeds 500  --> one process per seed, in parallel --> a report and a replay command for each failure
 //!   chaos-sim --seed 17        |
 //!                              v
-//!     people at edges --datagrams--> Host: proposer, lanes, clock, openraft, log, snapshots   x 3
-//!                                      |  tonic over simulated TCP
+//!     clients at edges --datagrams--> Host: proposer, queues, clock, openraft, WAL, snapshots   x 3
+//!                                       |  tonic over simulated TCP
 //!     nemesis: machines, network, disks, clocks
-//!                              '--> history --> C1-C14 of `chaos check`, and S1-S11 (`overseer`)
+//!                              '--> history --> C1-C14 of `chaos check`, and invariants S1-S11 (`overseer`)
 //! ```
 //!
-//! Real: everything in `raft-store` and below, openraft, tonic, h2. Simulated: the network (turmoil), the disks under the
-//! log and the snapshots, time, chance, the threads that wait for disks. Why a process per seed: chance and clocks
-//! are the process's (`doors`), and so are the counters of libraries; a fresh one begins where every fresh one begins.
+//! `raft-store`, openraft, tonic and h2 run unchanged. The network (turmoil), disks, I/O threads, time and randomness
+//! are simulated. Each seed needs a fresh process, because the libc shim (`doors`) and library counters are global.
 //!
-//! Deliberately absent: edges, video, `node`: those run for real, in `chaos run`. Steps of a monotonic clock, too: here it runs
-//! fast or slow, and only the wall's clock steps. What a step does is tested in `raft-store`, in virtual time
-//! (`src/clock/compare/tests.rs`) and on real hosts (`tests/clock_fleet.rs`).
+//! The real edges, video and the `node` crate are covered by `chaos run` instead. Monotonic clocks drift here but never
+//! step. `raft-store` tests such steps, in `src/clock/compare/tests.rs` (virtual time) and `tests/clock_fleet.rs`.
 
 #[cfg(not(tokio_unstable))]
 compile_error!(
@@ -58,7 +56,7 @@ use std::{
     time::Instant,
 };
 
-/// As the nodes have it.
+/// The allocator that real nodes use.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -117,14 +115,14 @@ enum Scene {
 }
 
 impl Scene {
-    /// As an option names it.
+    /// The scenario's name on the command line.
     fn word(self) -> String {
         self.to_possible_value()
             .map_or_else(String::new, |value| value.get_name().to_owned())
     }
 }
 
-/// What a seed came to: one line of JSON.
+/// The result of one seed, printed as a line of JSON.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Line {
     seed: u64,
@@ -142,12 +140,12 @@ struct Line {
     again: Counts,
 }
 
-/// How often what happened.
+/// Occurrences by kind.
 type Counts = BTreeMap<String, u64>;
 
 static PANIC: Mutex<Option<String>> = Mutex::new(None);
 
-/// What a task panicked with, if one did.
+/// The message of the first panic in this process, if any.
 fn panicked() -> Option<String> {
     PANIC.lock().clone()
 }
@@ -171,7 +169,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs seeds; says what they came to.
+/// Runs the seeds that the options select and writes the report to `out`.
 fn sim(options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
     match (options.seed, options.plant.as_deref()) {
         (Some(seed), plant) => one(seed, plant, options, out),
@@ -195,7 +193,7 @@ fn one(seed: u64, plant: Option<&str>, options: &SimOptions, out: &mut String) -
         narrow: options.narrow,
     };
     let scene = options.scene;
-    // A thread of its own: this one has hash keys from before the seed.
+    // Use a new thread: this one's `HashMap` keys were generated before seeding.
     doors::begin(seed);
     let ran = std::thread::Builder::new()
         .name("sim".into())
@@ -243,7 +241,7 @@ fn keep(dir: &Path, seed: u64, history: &[Record]) -> anyhow::Result<()> {
     Ok(writer.finish()?)
 }
 
-/// The words that run one seed.
+/// The command-line arguments that run one seed.
 fn words(seed: u64, plant: Option<&str>, options: &SimOptions) -> Vec<String> {
     let mut words = vec![
         "--seed".into(),
@@ -263,12 +261,12 @@ fn words(seed: u64, plant: Option<&str>, options: &SimOptions) -> Vec<String> {
     words
 }
 
-/// The command that runs one seed again.
+/// The command that replays one seed.
 fn replay(seed: u64, plant: Option<&str>, options: &SimOptions) -> String {
     format!("chaos-sim {}", words(seed, plant, options).join(" "))
 }
 
-/// A seed in a process of its own: its line, and what it said before.
+/// Runs a seed in a child process. Returns its parsed result and its full output.
 fn child(seed: u64, plant: Option<&str>, options: &SimOptions) -> anyhow::Result<(Option<Line>, String)> {
     let mut command = Command::new(std::env::current_exe()?);
     command.args(words(seed, plant, options));
@@ -282,13 +280,13 @@ fn child(seed: u64, plant: Option<&str>, options: &SimOptions) -> anyhow::Result
     Ok((line, told))
 }
 
-/// How many seeds run at a time.
+/// Number of seeds to run in parallel.
 fn jobs(options: &SimOptions) -> usize {
     let all = || std::thread::available_parallelism().map_or(1, usize::from);
     options.jobs.unwrap_or_else(all).max(1)
 }
 
-/// What many seeds came to.
+/// Totals over many seeds.
 #[derive(Default)]
 struct Sum {
     passed: u64,
@@ -299,7 +297,7 @@ struct Sum {
     pieces: u64,
     cold: Counts,
     again: Counts,
-    /// By seed, so that it reads alike however many ran at a time.
+    /// Ordered by seed, so that the report does not depend on scheduling.
     failed: BTreeMap<u64, String>,
 }
 
@@ -357,8 +355,8 @@ fn add(sum: &mut Counts, some: &Counts) {
     }
 }
 
-/// What many seeds must have come to together, each so often in a hundred seeds: else they proved nothing of it. A fifth or less
-/// of what they mostly do.
+/// Coverage floors: how often each case must occur per 100 seeds, or the run has not really tested it. Each floor is at
+/// most a fifth of the typical count.
 const REACHED: &[(&str, Of, u64)] = &[
     ("command", Of::Cold, 300),
     ("view", Of::Cold, 150),
@@ -371,14 +369,14 @@ const REACHED: &[(&str, Of, u64)] = &[
     ("expired", Of::Again, 20),
 ];
 
-/// What is counted: meetings with what is cold (`raft_store::sim::cold`), or old ids, by what they were told (`past`).
+/// The source of a coverage count: cold-store accesses (`raft_store::sim::cold`) or resent commands (`past`).
 #[derive(Clone, Copy)]
 enum Of {
     Cold,
     Again,
 }
 
-/// What too few of these seeds came to. Few seeds, or short ones, may miss anything.
+/// The coverage floors that were missed. Scenarios and small or short runs are exempt.
 fn unreached(sum: &Sum, ran: u64, options: &SimOptions) -> Vec<String> {
     if ran < 20 || options.seconds < 15 || options.scene.is_some() {
         return Vec::new();

@@ -1,12 +1,12 @@
-//! What goes wrong in a simulation, and when: faults of machines, networks, disks and clocks, as the seed says.
+//! The nemesis: injects machine, network, disk and clock faults on a schedule derived from the seed.
 //!
-//! Faults of different kinds overlap; two of the network don't, since cutting and mending the same wire twice says nothing.
-//! A quorum may well be lost: nothing may be forgotten for it, and when it is over, everything must go on (`overseer`).
+//! Faults of different kinds overlap, but only one network fault is active at a time. Quorum may be lost. No data may
+//! be lost as a result, and the cluster must recover afterwards (see `overseer`).
 //!
-//! Each fault is an interval in the history, as in `chaos run`.
+//! Each fault is recorded as an interval in the history, as in `chaos run`.
 //!
-//! Deliberately absent: clocks that are faster than real time by more than a monotonic clock is allowed to be before it
-//! is caught (G5): what such a machine's clock does isn't promised, and the checks don't forgive it.
+//! No clock runs faster than G5 tolerates: nothing is guaranteed for such a clock until it is detected, and the
+//! checkers would report violations.
 
 use super::{cluster::Cluster, node::name, record::Pen};
 use client::Dice;
@@ -14,47 +14,47 @@ use futures_util::FutureExt;
 use judge::history::{FaultEvent, Record};
 use std::time::Duration;
 
-/// What goes wrong at which machine (by its place in the cluster).
+/// A fault. `at`, `from` and `to` are indexes into the cluster's machines.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Fault {
-    /// The process dies; with `power` the machine does, and its disk loses what wasn't synced.
+    /// Kills the process. With `power` the whole machine fails, and its disk loses unsynced writes.
     Kill {
         at: usize,
         power: bool,
     },
-    /// The power of all machines fails at once.
+    /// All machines lose power at once.
     Blackout,
     Freeze {
         at: usize,
     },
-    /// It gets one ms of processor in so many.
+    /// CPU starvation: the process runs for 1 ms in every `nth`.
     Stutter {
         at: usize,
         nth: u64,
     },
-    /// Other nodes and it don't hear each other.
+    /// Partitions the machine from the other nodes.
     Cut {
         at: usize,
     },
-    /// The same to who leads, until another does; then it hears of that, and dies while it takes the other's entries in
-    /// place of its own.
+    /// Partitions a leader long enough to be replaced, then kills it shortly after the partition heals, while it is
+    /// overwriting its conflicting log entries.
     Depose {
         at: usize,
     },
-    /// Nor do the edges.
+    /// Partitions the machine from the other nodes and from the edges.
     Alone {
         at: usize,
     },
-    /// What is said to and by it arrives when the fault is over.
+    /// Delays all messages between the machine and the other nodes until the fault ends.
     Held {
         at: usize,
     },
-    /// What the first says never reaches the second.
+    /// An asymmetric partition: drops messages from `from` to `to`.
     OneWay {
         from: usize,
         to: usize,
     },
-    /// Everything to and from it takes so long.
+    /// Sets the latency of all the machine's links to `ms`.
     Far {
         at: usize,
         ms: u64,
@@ -71,12 +71,12 @@ enum Fault {
         at: usize,
         ms: u64,
     },
-    /// An fsync fails: the node must stop by itself.
+    /// An fsync fails. The node must stop itself.
     BadDisk {
         at: usize,
     },
-    /// A byte of a settled auction rots. In the end an operator has everything read there, and the node started again: then
-    /// the replica stays shut, and is replaced.
+    /// Bit rot: corrupts one byte in the cold store. When the fault ends, the node is scrubbed and restarted. The
+    /// corrupt replica then stays offline and is replaced.
     Rot {
         at: usize,
     },
@@ -121,7 +121,7 @@ impl Fault {
         )
     }
 
-    /// The machine whose process it takes.
+    /// Whether this fault stops or stalls the process on `machine`.
     fn takes(self, machine: usize) -> bool {
         match self {
             Fault::Kill { at, .. }
@@ -140,7 +140,7 @@ impl Fault {
     }
 }
 
-/// A fault that goes on.
+/// An active fault.
 struct Going {
     id: u64,
     fault: Fault,
@@ -157,32 +157,32 @@ enum DiskLossPlan {
     Crash { at_ms: u64, lagging: usize },
 }
 
-/// The schedule of a run, made as it goes.
+/// Generates the fault schedule as the run proceeds.
 pub(super) struct Nemesis {
     dice: Dice,
     pen: Pen,
     edges: Vec<String>,
     next_ms: u64,
     going: Vec<Going>,
-    /// From when on something cold may rot, if anything does. Once in a run: two rotten replicas of a shard would be one too many.
+    /// When to attempt bit rot, if at all. At most once in a run: a shard tolerates only one corrupt replica.
     rots_ms: Option<u64>,
-    /// Where something rotted.
+    /// The machine that had bit rot.
     rotten: Option<usize>,
     /// At most once in a run, and never in a run with rot: a shard tolerates the loss of only one replica.
     disk_loss: Option<DiskLossPlan>,
-    /// Who was deposed, and when it dies.
+    /// The deposed leader, and when to kill it.
     deposed: Option<(usize, u64)>,
     done: u64,
-    /// How many of each kind.
+    /// Number of faults injected, by kind.
     pub(super) count: std::collections::BTreeMap<&'static str, u64>,
 }
 
-/// As long as everything is well: between faults.
+/// Range of the delay between the starts of faults.
 const GAP_MS: [u64; 2] = [100, 1_800];
 const GOING_MAX: usize = 3;
-/// So many runs of a hundred have something rot.
+/// The share of runs with bit rot.
 const ROTS_PERCENT: u64 = 40;
-/// Before that is tried, from the beginning of faults on and again.
+/// Range of the delay from the start of the fault phase to the first attempt at bit rot.
 const ROTS_AFTER_MS: [u64; 2] = [5_000, 11_000];
 const ROTS_AGAIN_MS: u64 = 300;
 /// The share of the runs without rot in which a disk is lost.
@@ -207,12 +207,12 @@ impl Nemesis {
         }
     }
 
-    /// Whether a fault excuses that a machine's process ended by itself. What rotted ends its replica only.
+    /// Whether an active fault explains a process exit. Bit rot does not, because it must stop only the replica.
     pub(super) fn excuses(&self, at: usize) -> bool {
         self.going.iter().any(|going| going.fault == Fault::BadDisk { at })
     }
 
-    /// The first fault may come from here on.
+    /// Starts the fault phase at `ms`.
     pub(super) fn begin_at(&mut self, ms: u64) {
         self.next_ms = ms;
         let after = self.dice.between(ROTS_AFTER_MS[0], ROTS_AFTER_MS[1]);
@@ -221,7 +221,7 @@ impl Nemesis {
         self.disk_loss = self.disk_loss.map(|_| DiskLossPlan::Isolate { from_ms });
     }
 
-    /// What is due at this moment.
+    /// Starts and stops the faults that are due.
     pub(super) fn play(&mut self, cluster: &mut Cluster) -> Result<(), String> {
         let now = cluster.now_ms;
         self.stop(cluster, |going| going.until_ms <= now)?;
@@ -242,7 +242,7 @@ impl Nemesis {
         Ok(())
     }
 
-    /// Has something cold rot, if it is time and anything is cold anywhere.
+    /// Injects bit rot when due. Tries again later if the chosen machine has no cold records yet.
     fn rot(&mut self, cluster: &mut Cluster) {
         let now = cluster.now_ms;
         if self.rots_ms.is_none_or(|from| now < from) {
@@ -303,15 +303,15 @@ impl Nemesis {
         });
     }
 
-    /// Whether nothing is wrong now.
+    /// Whether no fault is active or pending.
     pub(super) fn rests(&self) -> bool {
         self.going.is_empty() && self.deposed.is_none()
     }
 
-    /// Everything is mended.
+    /// Ends all faults.
     pub(super) fn heal(&mut self, cluster: &mut Cluster) -> Result<(), String> {
         self.stop(cluster, |going| !matches!(going.fault, Fault::Rot { .. }))?;
-        // Now that every machine is up.
+        // Bit rot ends last, because the scrub needs its machine to be up.
         self.stop(cluster, |_| true)?;
         (self.deposed, self.rots_ms, self.disk_loss) = (None, None, None);
         for machine in &mut cluster.machines {
@@ -321,8 +321,8 @@ impl Nemesis {
         Ok(())
     }
 
-    /// An operator's last round, once all is up: a machine on whose disk something rotted is read through again, since what it
-    /// was may not have been there to be asked before, and goes down until the next `heal`. False: there is none.
+    /// Scrubs the machine that had bit rot again, since the replica may not have been open for the first scrub, and
+    /// kills it until the next `heal`. Call it once all machines are up. Returns false if there was no bit rot.
     pub(super) fn inspect(&mut self, cluster: &mut Cluster) -> bool {
         let Some(at) = self.rotten.take() else { return false };
         read_all(cluster, at);
@@ -332,7 +332,7 @@ impl Nemesis {
 
     fn stop(&mut self, cluster: &mut Cluster, due: impl Fn(&Going) -> bool) -> Result<(), String> {
         let taken = |at: usize| self.going.iter().any(|going| going.fault.takes(at));
-        // A machine that is down or frozen for another reason is left to that.
+        // Do not end bit rot, which restarts the machine, while another fault has it down or frozen.
         let due = |going: &Going| due(going) && !matches!(going.fault, Fault::Rot { at } if taken(at));
         let all = self.going.iter().map(due).collect::<Vec<_>>();
         let mut due = all.into_iter();
@@ -440,7 +440,7 @@ impl Nemesis {
                 cluster.kill(at, true);
                 cluster.machines[at].start.disk = raft_store::sim::Disk::new(self.dice.roll());
             }
-            // It has rotted.
+            // `rot` has already corrupted the disk.
             Fault::Rot { .. } => {}
         }
     }
@@ -484,7 +484,7 @@ impl Nemesis {
                 cluster.machines[at].start.disk.set_lag(least, most);
             }
             Fault::BadDisk { at } => {
-                // It stopped, or nothing was written all the while: then it goes now.
+                // The node has stopped itself, unless it never synced during the fault. Kill it in either case.
                 cluster.kill(at, true);
                 cluster.revive(at, true).map_err(up)?;
             }
@@ -517,7 +517,7 @@ impl Nemesis {
     }
 }
 
-/// Has a node read all that is over there: what rotted is found.
+/// Scrubs a node: reads every finished auction, so that it detects any corruption.
 fn read_all(cluster: &Cluster, at: usize) {
     let name = cluster.machines[at].start.node;
     cluster.ask(|node, host| {
@@ -528,14 +528,14 @@ fn read_all(cluster: &Cluster, at: usize) {
             .map(|group| group.shard)
         {
             for auction in host.over(shard, None, usize::MAX).unwrap_or_default() {
-                // A simulated disk answers at once; what it says is known there now.
+                // The simulated disk responds immediately, so a single poll completes the read.
                 let _ = host.events(shard, &auction, 0, usize::MAX).now_or_never();
             }
         }
     });
 }
 
-/// A machine that leads a shard of auctions, by its own word.
+/// A machine that reports itself as the leader of an auction shard.
 fn leader(cluster: &Cluster) -> Option<usize> {
     let leads = |node: u64, host: &raft_store::Host| {
         let mut leaders = host.leaders().into_iter();
@@ -544,7 +544,7 @@ fn leader(cluster: &Cluster) -> Option<usize> {
     cluster.ask(leads).iter().position(|leads| *leads == Some(true))
 }
 
-/// Something between a machine and each other machine, and perhaps the edges.
+/// Applies `act` to the link from machine `at` to every other machine and to each of `edges`.
 pub(super) fn each(
     cluster: &Cluster,
     at: usize,

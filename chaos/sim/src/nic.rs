@@ -1,17 +1,17 @@
-//! A simulated machine's kernel: the sockets of a node, as a host of the simulated network.
+//! The network stack of a simulated machine: a turmoil host that owns the node's sockets and acts as its kernel.
 //!
 //! ```text
-//!   node's process (its own runtime, may be killed, frozen, hurried)        the kernel (a turmoil host)
+//!   node process (own runtime; can be killed, frozen, skewed)               kernel (a turmoil host)
 //!      dial ---------------- address, one end of a pipe -------------------> connect, copy both ways
 //!      tonic server <------- one end of a pipe ----------------------------- accept, copy both ways
 //!      datagrams <---------- inbox, outbox --------------------------------> UDP
 //! ```
 //!
-//! Why kernel and process are two: a frozen process doesn't freeze its sockets, a killed one leaves a kernel that says so
-//! to its peers, and a process with a fast clock doesn't have a fast network. The process runs on a runtime that the
-//! simulation ticks itself (`cluster`); the kernel on turmoil's.
+//! Separating the kernel from the process keeps faults realistic. A frozen process's sockets stay open, a killed
+//! process's connections are closed, and clock drift does not change network speed. `cluster` drives the process's
+//! runtime, and turmoil drives the kernel's.
 //!
-//! Deliberately absent: bandwidth. Pipes hold 64 KiB, so a process that doesn't read stops its peers, as TCP would.
+//! Bandwidth is not modelled. Pipes buffer 64 KiB, so a process that stops reading applies backpressure, as with TCP.
 
 use super::mail::Stamp;
 use hyper_util::rt::TokioIo;
@@ -29,11 +29,11 @@ use tokio::{
 };
 use turmoil::net::{TcpListener, TcpStream, UdpSocket};
 
-/// Where nodes talk to nodes.
+/// TCP port for gRPC between nodes.
 pub(super) const RAFT_PORT: u16 = 7001;
-/// Where edges talk to nodes.
+/// UDP port for simulated RPC between edges and nodes.
 pub(super) const MAIL_PORT: u16 = 7002;
-/// What waits in a queue between kernel and process; beyond it datagrams are lost.
+/// Capacity of the queues between kernel and process. Further datagrams are dropped.
 const QUEUE: usize = 4096;
 const PIPE: usize = 64 * 1024;
 const CONNECT_WITHIN: Duration = Duration::from_millis(500);
@@ -47,14 +47,14 @@ struct Sockets {
     inbox: mpsc::Sender<Datagram>,
 }
 
-/// What a process and its kernel share.
+/// The channels between a process and its kernel.
 pub(super) struct Nic {
     dial: mpsc::Sender<Dialled>,
     dialled: tokio::sync::Mutex<mpsc::Receiver<Dialled>>,
     outbox: mpsc::Sender<Datagram>,
     out: tokio::sync::Mutex<mpsc::Receiver<Datagram>>,
     sockets: Mutex<Option<Sockets>>,
-    /// Wires of this machine that are open now end when it changes.
+    /// Incremented to close all of this machine's open connections.
     resets: watch::Sender<u64>,
 }
 
@@ -72,13 +72,13 @@ impl Nic {
         })
     }
 
-    /// Ends all wires of this machine. Turmoil's TCP sends nothing twice: a wire that lost something is stuck, where a
-    /// real one would go on, or be reset, as soon as anything passes again.
+    /// Closes all of this machine's connections. Turmoil's TCP never retransmits, so a connection that lost data in a
+    /// partition would hang forever, whereas a real one would recover or be reset.
     pub(super) fn reset(&self) {
         self.resets.send_modify(|n| *n += 1);
     }
 
-    /// A process listens: its incoming wires and datagrams.
+    /// Starts listening. Returns the process's incoming connections and datagrams.
     pub(super) fn listen(&self) -> (mpsc::Receiver<io::Result<DuplexStream>>, mpsc::Receiver<Datagram>) {
         let (accept, accepted) = mpsc::channel(QUEUE);
         let (inbox, mail) = mpsc::channel(QUEUE);
@@ -86,12 +86,12 @@ impl Nic {
         (accepted, mail)
     }
 
-    /// The process is gone: nobody listens.
+    /// Stops listening, because the process has died.
     pub(super) fn deaf(&self) {
         *self.sockets.lock() = None;
     }
 
-    /// How this machine reaches others.
+    /// A gRPC connector that dials through this machine's kernel.
     pub(super) fn dialler(self: &Arc<Nic>) -> Dial {
         let nic = self.clone();
         Dial::by(move |_, endpoint| {
@@ -104,13 +104,13 @@ impl Nic {
         })
     }
 
-    /// Sends a datagram, or loses it.
+    /// Sends a datagram, or drops it if the queue is full.
     pub(super) fn send(&self, stamp: Stamp, to: SocketAddr) {
         let _ = self.outbox.try_send((stamp, to));
     }
 }
 
-/// Asks the kernel for a wire to an address.
+/// Asks the kernel to connect to an address.
 async fn open(dial: mpsc::Sender<Dialled>, to: String) -> io::Result<DuplexStream> {
     let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
     let (answer, wire) = oneshot::channel();
@@ -118,7 +118,7 @@ async fn open(dial: mpsc::Sender<Dialled>, to: String) -> io::Result<DuplexStrea
     wire.await.map_err(|_| refused())?
 }
 
-/// The kernel's work, until the machine loses power.
+/// The kernel's event loop. Runs until the machine loses power.
 pub(super) async fn run(nic: Arc<Nic>) -> turmoil::Result {
     let any = |port| SocketAddr::from((IpAddr::from(Ipv4Addr::UNSPECIFIED), port));
     let listener = TcpListener::bind(any(RAFT_PORT)).await?;

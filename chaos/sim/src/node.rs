@@ -1,12 +1,12 @@
-//! A node's process: the real `Host` behind the real tonic server, and a clerk who reads edges' mail.
+//! A simulated node's process: the real `Host` behind the real tonic server, plus a handler for the edges' requests.
 //!
 //! ```text
-//!   other nodes <-- wires --> tonic: RaftService, MovesService --> Host
+//!   other nodes <-- TCP ----> tonic: RaftService, MovesService --> Host
 //!   edges <-- datagrams ----> clerk ---- submit, read, follow ------^
 //! ```
 //!
-//! The clerk stands for `node`'s gRPC face: it knows nothing, retries nothing. What it adds is evidence: at a refusal
-//! because an auction is closed, what the shard's clock read when the command came in (`Witness`).
+//! The handler (`clerk`) replaces the `node` crate's gRPC API and never retries. When a command is rejected because the
+//! auction is closed, it records the shard time at which the command arrived (`Witness`), for invariant S4.
 
 use super::{
     mail::{Answer, Ask, Letter, Post},
@@ -22,10 +22,10 @@ use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 
-/// A sign of life on each feed.
+/// Interval of keep-alives on each feed.
 const FEED_BEAT: Duration = Duration::from_millis(300);
 
-/// Someone was told that an auction is closed, whose command came in when the clock read `now`.
+/// A command that arrived at shard time `now` and was rejected because its auction was closed.
 #[derive(Clone, Debug)]
 pub(super) struct ToldClosed {
     pub(super) auction: AuctionId,
@@ -33,18 +33,18 @@ pub(super) struct ToldClosed {
     pub(super) node: u64,
 }
 
-/// What a run collects beside its history.
+/// Observations made inside nodes, which the history does not contain.
 #[derive(Default)]
 pub(super) struct Witness {
     pub(super) told_closed: Mutex<Vec<ToldClosed>>,
 }
 
-/// How long a shard keeps what is over: another time in each seed.
+/// A shard's retention settings, which vary by seed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Memory {
-    /// A settled auction leaves memory so long after it settled, ms.
+    /// How long a finalized auction stays in memory before it moves to the cold store.
     pub(super) cold_after_ms: u64,
-    /// A refusal is remembered for so long, ms.
+    /// How long a rejection stays in the idempotency table.
     pub(super) refusals_ms: u64,
 }
 
@@ -57,29 +57,29 @@ impl Default for Memory {
     }
 }
 
-/// What a process is started with.
+/// The configuration and simulated devices of a node. They survive restarts of its process.
 #[derive(Clone)]
 pub(super) struct Start {
     pub(super) node: u64,
-    /// The nodes that the cluster is born with: the first so many.
+    /// Number of initial members. Their ids are `1..=founders`.
     pub(super) founders: u64,
-    /// The replica by which it joined, if it is none of them.
+    /// The meta replica id assigned when the node joined. `None` for an initial member.
     pub(super) joined: Option<ReplicaId>,
     pub(super) lanes: lanes::Options,
     pub(super) memory: Memory,
     pub(super) shards: u32,
-    /// Elections at one look.
+    /// Maximum number of elections that the node starts per tick.
     pub(super) at_once: usize,
     pub(super) nic: Arc<Nic>,
     pub(super) disk: raft_store::sim::Disk,
     pub(super) post: Post,
     pub(super) witness: Arc<Witness>,
-    /// Where the harness finds the host, to ask it at the end.
+    /// The running `Host`, published for the harness to inspect.
     pub(super) host: Arc<Mutex<Option<Host>>>,
 }
 
 impl Start {
-    /// A machine with an empty disk, as most scenes want it.
+    /// A machine with an empty disk and default settings.
     pub(super) fn new(
         node: u64,
         founders: u64,
@@ -105,12 +105,12 @@ impl Start {
     }
 }
 
-/// A machine's name in the network.
+/// A machine's host name on the simulated network.
 pub(super) fn name(node: u64) -> String {
     format!("node-{node}")
 }
 
-/// A life of the process; its end is an error, and says why.
+/// The process's main function. It returns only on failure, with the reason.
 pub(super) async fn run(start: Start) -> String {
     let world = World::simulated(&start.disk);
     let host = match Host::open_in(options(&start), world).await {
@@ -128,7 +128,7 @@ pub(super) async fn run(start: Start) -> String {
     host.failed().await
 }
 
-/// What the cluster's map says of a node.
+/// A node's entry in the cluster map.
 pub(super) fn entry(id: u64) -> Node {
     Node {
         id: NodeId(id),
@@ -141,7 +141,7 @@ pub(super) fn entry(id: u64) -> Node {
     }
 }
 
-/// Small bounds, so that snapshots are made and laggards need them within seconds; paces as they are.
+/// Raft options with real timeouts but small size limits, so that snapshots are taken and sent within seconds.
 pub(super) fn raft(start: &Start) -> RaftOptions {
     RaftOptions {
         at_once: start.at_once,
@@ -168,7 +168,7 @@ fn options(start: &Start) -> Options {
             refusals_ms: start.memory.refusals_ms,
             ..Limits::default()
         },
-        // Auctions last for seconds here: with real bounds none would ever be far enough from its close to be moved.
+        // Auctions last only seconds here. With the real limit, an imminent close would always block a move.
         moves: mover::Limits {
             hot_ms: 400,
             ..mover::Limits::default()
@@ -177,7 +177,7 @@ fn options(start: &Start) -> Options {
             busy: Duration::from_millis(40),
             idle: Duration::from_millis(300),
         },
-        // Small, so that segments roll.
+        // Small segments, to exercise rollover.
         wal: wal::Options {
             segment_bytes: 128 * 1024,
             tally_bytes: 16 * 1024,
@@ -239,7 +239,7 @@ async fn submit(start: &Start, host: &Host, shard: ShardId, command: Command) ->
     let auction = command.auction.clone();
     let reading = host.readings().into_iter().find(|reading| reading.shard == shard);
     let epoch = host.map().borrow().epoch;
-    // The door is in the first poll: no time passes between the reading and the stamp.
+    // `submit` timestamps the command in its first poll, so its arrival time equals this reading.
     let reply = host.submit(shard, epoch, command).await;
     if let (Reply::Verdict(verdict), Some(reading)) = (&reply, reading)
         && verdict.outcome == Err(Reason::Closed)

@@ -1,10 +1,9 @@
-//! The operator of a simulation: a node joins, shards move, nodes drain and come back, leaderships are handed over, while
-//! people bid and machines fail.
+//! The operator workload: node joins, replica moves, drains and leadership transfers, concurrent with bids and faults.
 //!
-//! Whatever the cluster refuses stays refused; whatever isn't answered in time is asked for no more, or again by chance.
-//! When people stop, everything that was stopped is told to go on, and `run` waits until all moves have come to an end.
+//! Random changes that are rejected or time out are not retried. When the workload ends, the operator resumes all nodes
+//! and rebalancing, and `run` waits for the moves to finish.
 //!
-//! Deliberately absent: force. A guard rail that was overridden promises nothing.
+//! It never forces a change, because no guarantee holds once a safety check is overridden.
 
 use super::{
     edge::Edge,
@@ -16,10 +15,10 @@ use placement::{Change, NodeId, ShardId, Standing};
 use raft_store::Host;
 use std::{collections::BTreeSet, sync::atomic::Ordering, time::Duration};
 
-/// Longer than a host tries.
+/// Request timeout. Longer than a host's own retries.
 const PATIENCE: Duration = Duration::from_secs(12);
 
-/// What a node does with an operator's change: true if it was stored.
+/// Handles a change to the cluster map on a node. Returns whether it was committed.
 pub(super) async fn steer(host: &Host, change: Change) -> bool {
     let ask = raft_store::Ask {
         change,
@@ -32,7 +31,7 @@ pub(super) async fn steer(host: &Host, change: Change) -> bool {
     host.steer(ask).await.is_ok()
 }
 
-/// Gives a shard's leadership to a node, from whoever this node thinks has it.
+/// Transfers a shard's leadership to `to`, from the leader that this host knows.
 pub(super) async fn hand_over(host: &Host, shard: ShardId, to: u64) -> bool {
     let leader = host
         .leaders()
@@ -44,7 +43,7 @@ pub(super) async fn hand_over(host: &Host, shard: ShardId, to: u64) -> bool {
     }
 }
 
-/// Whether all that was asked for has come true: no moves, nothing paused, and each node has what the newest map gives it.
+/// Whether the cluster has converged: nothing is moving or paused, and every node is active and matches the newest map.
 pub(super) fn has_settled(hosts: &[Host]) -> bool {
     let maps = hosts.iter().map(|host| host.map().borrow().clone());
     let Some(map) = maps.max_by_key(|map| map.steering.version) else {
@@ -61,7 +60,8 @@ pub(super) fn has_settled(hosts: &[Host]) -> bool {
 }
 
 impl Person {
-    /// Runs the cluster of `founders` nodes and `more` that may join, until people stop.
+    /// Issues random changes until the workload ends. The cluster has `founders` initial members, and `more` nodes
+    /// join.
     pub(super) async fn operate(mut self, founders: u64, more: u64) {
         self.show.unanswered.fetch_add(1, Ordering::Relaxed);
         let (all, shards) = (founders + more, u64::from(self.show.shards));
@@ -107,11 +107,11 @@ impl Person {
         self.show.unanswered.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Everything goes on again.
+    /// Resumes every node, and rebalancing.
     async fn leave(&mut self, all: u64) {
         let nodes = (1..=all).map(|node| Change::Resume(NodeId(node)));
         for change in nodes.chain([Change::Go]) {
-            // Refused: there is nothing to go on. Not answered: the next round asks again.
+            // A rejection (nothing to resume) looks the same as a timeout here, so the retries are bounded.
             for _ in 0..3 {
                 if self.told(change.clone()).await {
                     break;

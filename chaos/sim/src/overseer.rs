@@ -1,30 +1,30 @@
-//! What a simulation is held against: the checks C1-C14 over its history, and what a harness that sees everything adds.
+//! The invariants of a simulation: the history checkers C1-C14, and S1-S11, which need access to the nodes' internals.
 //!
-//! | | what | promise |
+//! The G numbers refer to `docs/guarantees.md`.
+//!
+//! | check | property | guarantee |
 //! |---|---|---|
 //! | C1-C11 | the checkers of `chaos check` | G1, G2, G4 (see below), G5, G6, G8 |
-//! | C12, C14 | the same, as figures: the runs name no limit | G9, G7 (see below) |
-//! | C13 | the same: whether enough happened | |
-//! | S1 | every act is answered and every auction closed, a bounded time after the last fault | liveness |
-//! | S2 | all replicas end in the same state, to the digest | G2 |
-//! | S3 | no two nodes hold the same office of a shard | G2, G5 |
-//! | S4 | nobody was told 'closed' whose command came in before the close's stamp | G3 |
-//! | S7 | an outage eats at most `hold_ms` of bidding time | G5 |
-//! | S8 | an id makes one event at most, and none if anyone was told that it is refused | G6 |
-//! | S9 | no stamp had to be corrected where it was applied | G3 |
-//! | S6 | a shard with live auctions doesn't stand still once nothing was wrong for 3 s | liveness, G4 |
-//! | S10 | a clock that strays is told from the others, and no other (`clocks`) | G5 |
-//! | S11 | what was made is there for ever, at every replica (`past`) | G1 |
-//! | S5 | no process ended by itself, unless its disk broke; none panicked | |
+//! | C12, C14 | reported only, because simulations set no limit | G9, G7 (see below) |
+//! | C13 | the run had enough activity | |
+//! | S1 | after the last fault, all commands complete and all auctions close in bounded time | liveness |
+//! | S2 | all replicas end with the same state digest | G2 |
+//! | S3 | no two nodes hold the same leader epoch of a shard | G2, G5 |
+//! | S4 | no command that arrived before the close is rejected as closed | G3 |
+//! | S5 | no process panics, and none exits unless its disk has failed | |
+//! | S6 | a shard with live auctions does not stall after 3 s without faults | liveness, G4 |
+//! | S7 | an outage consumes at most `hold_ms` of bidding time | G5 |
+//! | S8 | a command id produces at most one event, and none if it was rejected | G6 |
+//! | S9 | no timestamp is clamped when it is applied | G3 |
+//! | S10 | skew detection flags the faulty clock and no other (`clocks`) | G5 |
+//! | S11 | every created auction stays readable on every replica (`past`) | G1 |
 //!
-//! **Judged elsewhere.** Bids beside a storm (G7) and closes within 100 ms (G4) need a shard that is full and else well:
-//! `storm` has it, and holds both. Here C14 tells a figure, and a close fails when its news came to a viewer certainly later than
-//! 250 ms and `eps_ms` (350), with no fault or hold in between (C8), or when its shard stands for 500 ms where nothing was wrong for
-//! 3 s (S6). What real disks and processors add is measured in real runs (`docs/benchmarks.md`), judged by
-//! `chaos run chaos/plans/neighbours.toml`, and watched in service (`RushroomCloseLate`).
+//! Isolation from a hot auction (G7) and closes within 100 ms (G4) need a saturated but healthy shard, so `storm`
+//! checks them. Here a close is late only if a viewer provably receives it after more than 250 ms plus `eps_ms` (350)
+//! with no fault or clock stall in between (C8), or if its shard stalls for 500 ms (S6). For real disks and CPUs, see
+//! `docs/benchmarks.md`, `chaos run chaos/plans/neighbours.toml` and the `RushroomCloseLate` alert.
 //!
-//! A check that can't tell (C8 where nothing was acknowledged before a close, C13 which counts what a long run must have
-//! done) doesn't fail a seed of some seconds; a breach does.
+//! Only a violation fails a seed. Short runs often leave C8 or C13 inconclusive, which counts as a pass.
 
 use super::{node::ToldClosed, record::Pen, words};
 use auction::{AuctionId, Event};
@@ -38,30 +38,30 @@ use std::{
     sync::Arc,
 };
 
-/// What the harness saw beside the history.
+/// The state of the invariant checks, and the violations found so far.
 #[derive(Default)]
 pub(super) struct Seen {
     pub(super) findings: Vec<String>,
-    /// Who held each office: (shard, term, turn) -> node.
+    /// The leader of each epoch: (shard, term, turn) -> node.
     offices: BTreeMap<(u32, u64, u32), u64>,
-    /// Each shard's newest stamp at any replica, and since when it is so (ms).
+    /// Each shard's newest timestamp on any replica, and the simulation time at which it last advanced.
     tops: BTreeMap<u32, (u64, u64)>,
     standstills: u64,
     clamps: BTreeSet<u32>,
-    /// Standstills that were told: shard, since when.
+    /// Stalls already reported, as (shard, start time).
     stood: BTreeSet<(u32, u64)>,
-    /// Since when something was wrong for the last time, ms.
+    /// The last time at which a fault was active, in ms.
     well_since: u64,
 }
 
-/// A shard whose newest stamp doesn't change for so long stands still: three beats.
+/// A shard is stalled if its newest timestamp has not advanced for this long: three tick entries.
 const STILL_MS: u64 = 300;
-/// So long a planned hand-over may stop a shard (G9): a beat that was just not due, the hand-over, the next office's grace,
-/// its first commit. Operators and moves go on when all faults are over.
+/// The longest stall allowed for a planned leadership transfer (G9), which can still happen after all faults have
+/// ended. It covers one tick interval, the transfer, and the new epoch's grace period and first commit.
 const PLANNED_MS: u64 = 500;
-/// hold_ms, a step, and what passes between two looks of the harness.
+/// Shard time that an outage may consume: `hold_ms`, one clock step and the harness's sampling gap.
 const OUTAGE_EATS_MS: u64 = 200 + 50 + 30;
-/// When nothing is wrong any more, a shard goes on within this.
+/// Deadline for a shard to make progress after the last fault.
 const RECOVERED_MS: u64 = 3_000;
 
 impl Seen {
@@ -71,7 +71,7 @@ impl Seen {
         }
     }
 
-    /// A node stamps in an office. (Not a leadership: openraft may have two leaders in a term, of which one is deposed.)
+    /// S3: records that a node leads an epoch. Terms alone would not do: openraft allows two leaders in one term.
     pub(super) fn office(&mut self, shard: u32, office: auction::Office, node: u64) {
         let key = (shard, office.term, office.turn);
         let first = *self.offices.entry(key).or_insert(node);
@@ -83,13 +83,13 @@ impl Seen {
         }
     }
 
-    /// Something is wrong at this moment.
+    /// Records that a fault is active.
     pub(super) fn wrong(&mut self, now_ms: u64) {
         self.well_since = now_ms;
     }
 
-    /// A shard's newest stamp at any replica; with `timers`, it must go on. Over, a standstill is an interval of the
-    /// history, as faults are: the clock may fall behind by its length (C9).
+    /// S6 and S7: samples a shard's newest timestamp, which must keep advancing if `timers` is set. A finished stall is
+    /// recorded in the history like a fault, so that C9 lets the clock fall behind by its duration.
     pub(super) fn top(&mut self, pen: &Pen, shard: u32, top: u64, timers: bool) {
         let now = pen.now_ms();
         let (before, since) = *self.tops.entry(shard).or_insert((top, now));
@@ -118,14 +118,14 @@ impl Seen {
         }
     }
 
-    /// A replica had to correct stamps; told once a shard.
+    /// S9: reports that a replica clamped timestamps, once per shard.
     pub(super) fn clamped(&mut self, shard: u32, node: u64, n: u64) {
         if self.clamps.insert(shard) {
             self.find(format!("S9: node {node} corrected {n} stamps of shard {shard}"));
         }
     }
 
-    /// Each command once, and never what was refused. Ids are unique over a run, so they alone name a command.
+    /// S8: no command takes effect twice, or after being rejected. Command ids are unique across a run.
     pub(super) fn once(&mut self, records: &[Record], logs: &BTreeMap<AuctionId, Vec<Arc<Event>>>) {
         let mut made: BTreeMap<&str, u64> = BTreeMap::new();
         for id in logs.values().flatten().filter_map(|event| event.id.as_ref()) {
@@ -151,7 +151,7 @@ impl Seen {
         }
     }
 
-    /// Refusals that came too early, by the logs.
+    /// S4: checks each rejection for a closed auction against the close time in the log.
     pub(super) fn told_closed(&mut self, told: &[ToldClosed], logs: &BTreeMap<AuctionId, Vec<Arc<Event>>>) {
         for one in told {
             let close = logs
@@ -185,7 +185,7 @@ fn interval(pen: &Pen, id: u64, from_ms: u64, to_ms: u64, shard: u32) {
     }
 }
 
-/// A replica's log of one auction, as lines.
+/// Converts a replica's events of one auction to history records.
 pub(super) fn lines(node: u64, shard: u32, auction: &AuctionId, events: &[Arc<Event>]) -> Vec<Record> {
     let line = |event: &Arc<Event>| {
         Record::Log(Log {
@@ -198,7 +198,7 @@ pub(super) fn lines(node: u64, shard: u32, auction: &AuctionId, events: &[Arc<Ev
     events.iter().map(line).collect()
 }
 
-/// Judges a run; tells in `out` what is wrong, with the lines that show it. True: nothing is.
+/// Runs the checkers and writes each violation, with its evidence, to `out`. Returns true if there is none.
 pub(super) fn judge(history: &History, seen: &Seen, verbose: bool, out: &mut String) -> bool {
     let report = check(history);
     let failed = report.status() == Status::Fail;
@@ -211,7 +211,7 @@ pub(super) fn judge(history: &History, seen: &Seen, verbose: bool, out: &mut Str
     !failed && seen.findings.is_empty()
 }
 
-/// The ids of what failed.
+/// The ids of the failed checks.
 pub(super) fn failed(history: &History, seen: &Seen) -> Vec<String> {
     let checks = check(history).failed().into_iter().map(String::from);
     let ours = seen

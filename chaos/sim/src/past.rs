@@ -1,17 +1,17 @@
-//! The past of a simulation: commands that come again long after their verdict, and people who ask for auctions that are over.
+//! Workloads for old data: commands that are resent long after their verdict, and reads of finished auctions.
 //!
 //! ```text
-//!   a person's old command --as it was, `first_sent` and all--> verdict: what C5 holds against the first one
-//!   who looks back --read, export in pages, follow--> an auction that is over, mostly cold: C7, C10, and S11 here
+//!   old command --resent unchanged, with its `first_sent`--> verdict, which C5 compares with the original
+//!   late reader --read, paginated export, feed--> a finished auction, usually cold: checked by C7, C10 and S11
 //! ```
 //!
-//! `first_sent` is the newest stamp of the shard that anybody here was told: past for certain, as the product's clients have it.
-//! Who was never told one says nothing, and never sends that command again: it may be judged anew, and that is no promise.
+//! `first_sent` is the newest shard time that any client has observed, so it is certainly in the past, as with real
+//! clients. A command without one is never resent later, because the shard may then execute it again.
 //!
-//! **S11.** What was made is there for ever: no linear read and no verdict says that there is no such auction once somebody was
-//! told that it was made, and in the end every replica can show it, tell all its events, and lists it among what is over.
+//! Invariant S11: once a create is acknowledged, no linearizable read or verdict reports the auction as missing. At the
+//! end of the run, every replica can return its state and all its events, and lists it as finished.
 //!
-//! Deliberately absent: what verdicts of old ids must be (C5); damage to what is cold (`nemesis`).
+//! `nemesis` injects corruption into the cold store.
 
 use super::{
     mail::{Answer, Ask},
@@ -28,21 +28,21 @@ use std::{
     time::Duration,
 };
 
-/// Commands that a person remembers, to send them again.
+/// Number of commands that a client keeps for resending.
 const REMEMBERED: usize = 40;
-/// Events in a page of an export.
+/// Events per page of an export.
 const PAGE: usize = 7;
-/// Who was told nothing for so long asks elsewhere.
+/// Timeout of an export request, after which the client tries another node.
 const PATIENCE: Duration = Duration::from_millis(1_500);
 
-/// What all people know together of what was.
+/// What the clients have collectively observed, for `first_sent` and S11.
 #[derive(Default)]
 pub(super) struct Past {
-    /// The newest stamp that anybody was told, of each shard.
+    /// The newest observed time of each shard.
     stamps: Mutex<BTreeMap<ShardId, Stamp>>,
     made: Mutex<BTreeSet<AuctionId>>,
     missing: Mutex<Vec<String>>,
-    /// How often old ids came again, by what they were told.
+    /// Number of resent commands, by outcome.
     again: Mutex<BTreeMap<&'static str, u64>>,
 }
 
@@ -57,7 +57,7 @@ impl Past {
         self.stamps.lock().get(&shard).copied()
     }
 
-    /// Whether somebody was told that it was made.
+    /// Whether the auction's creation has been acknowledged.
     pub(super) fn is_made(&self, auction: &AuctionId) -> bool {
         self.made.lock().contains(auction)
     }
@@ -66,7 +66,7 @@ impl Past {
         self.missing.lock().push(what);
     }
 
-    /// A command's verdict; `made`: its auction had been made before it was sent.
+    /// Records a verdict. `made` tells whether the auction's creation was acknowledged before the command was sent.
     pub(super) fn judged(&self, shard: ShardId, command: &Command, made: bool, verdict: &Verdict) {
         self.hear(shard, verdict.ct);
         let auction = &command.auction;
@@ -79,7 +79,7 @@ impl Past {
         }
     }
 
-    /// What was missed (S11), and how old ids were answered.
+    /// Takes the S11 violations and the counts of resent commands.
     pub(super) fn take(&self) -> (Vec<String>, BTreeMap<&'static str, u64>) {
         (
             std::mem::take(&mut *self.missing.lock()),
@@ -87,14 +87,14 @@ impl Past {
         )
     }
 
-    /// What a node's replicas miss of all that was made, `shards` of it being here.
+    /// S11: describes each created auction in `shards` that this node cannot fully serve.
     pub(super) fn missing_at(&self, host: &Host, shards: &BTreeSet<ShardId>, show: &Show) -> Vec<String> {
         let node = host.node().0;
         let made = self.made.lock();
         let here = made.iter().map(|auction| (auction, show.shard(auction)));
         let mut missing = Vec::new();
         for (auction, shard) in here.filter(|(_, shard)| shards.contains(shard)) {
-            // A simulated disk answers at once.
+            // The simulated disk responds immediately, so a single poll is enough.
             let view = host.read(shard, auction, Fresh::AtLeast(0)).now_or_never();
             let events = host.events(shard, auction, 0, usize::MAX).now_or_never();
             match (view, events) {
@@ -118,7 +118,7 @@ impl Past {
     }
 }
 
-/// How an old id was answered, in a word.
+/// The name under which the outcome of a resent command is counted.
 fn word(verdict: &Verdict) -> &'static str {
     match verdict.outcome {
         Ok(()) => "accepted",
@@ -129,7 +129,7 @@ fn word(verdict: &Verdict) -> &'static str {
 }
 
 impl Person {
-    /// Keeps a command, to send it again one day.
+    /// Keeps a command for resending later.
     pub(super) fn remember(&mut self, inv: Invocation, command: Command) {
         if command.first_sent.is_none() {
             return;
@@ -141,7 +141,7 @@ impl Person {
         self.sent.push((inv, command));
     }
 
-    /// Sends an old command again, just as it was: a page that was restored, a frame that was held up somewhere.
+    /// Resends an old command unchanged, as a restored browser tab or a delayed frame would.
     pub(super) async fn again(&mut self) {
         if self.sent.is_empty() {
             return;
@@ -152,7 +152,7 @@ impl Person {
         *self.show.past.again.lock().entry(word(&verdict)).or_default() += 1;
     }
 
-    /// Asks for auctions that are over, in every way there is.
+    /// Reads, exports and follows random finished auctions until the workload ends.
     pub(super) async fn look_back(mut self) {
         while self.think(30, 350).await {
             let over = self.show.over();
@@ -167,12 +167,12 @@ impl Person {
         }
     }
 
-    /// Fetches all of an auction's events, page by page, each from any node.
+    /// Fetches all of an auction's events, each page from a random node.
     async fn export(&mut self, auction: &AuctionId) {
         self.turn_new();
         let shard = self.show.shard(auction);
         let (mut seen, mut sub, mut node) = (None::<Position>, None, 0);
-        // Whoever is asked may not have it, or not all of it yet.
+        // The chosen node may have no replica, or a lagging one.
         for _ in 0..20 {
             node = self.show.any_node(&mut self.dice);
             let after = seen.map_or(0, |seen| seen.offset);
@@ -191,7 +191,7 @@ impl Person {
         self.line(auction, sub, "close", 0, node);
     }
 
-    /// Follows an auction that is over, until its end was shown.
+    /// Follows a finished auction until its close event or a snapshot arrives.
     async fn glance(&mut self, auction: &AuctionId) {
         self.turn_new();
         let (node, shard) = (self.show.any_node(&mut self.dice), self.show.shard(auction));

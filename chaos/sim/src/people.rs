@@ -1,8 +1,8 @@
-//! The people of a simulation: a seller who holds auctions, bidders, readers, viewers; each one sequential client.
+//! The workload: sellers, bidders, readers and viewers, each a sequential client in the history.
 //!
-//! They bid as people do in `chaos run`: mostly a bit more than the price they know, now and then too low or to an auction
-//! that is over. Whoever isn't told an outcome in time asks again under another number, with the same id, until told:
-//! what stays unanswered when all faults are over is found by `overseer`.
+//! As in `chaos run`, most bids are slightly above the known price, and a few are too low or target a closed auction.
+//! After a timeout a client retries with the same command id under a new process id, as in Jepsen, until it gets a
+//! verdict. A command that is still unanswered after all faults have ended violates S1 (see `overseer`).
 
 use super::{
     edge::Edge,
@@ -28,7 +28,7 @@ use std::{
     time::Duration,
 };
 
-/// The rule of every auction of a simulation.
+/// The rush rule of all simulated auctions.
 pub(super) const RULE: Rush = Rush {
     cut_ppm_max: 200_000,
     cut_per_raise_ppm: 400_000,
@@ -46,26 +46,26 @@ struct Known {
     closed: bool,
 }
 
-/// How far a run is.
+/// The phase of the workload.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Stage {
     Acting,
-    /// No new acts; what is unanswered goes on asking.
+    /// Clients start no new commands, but keep retrying pending ones.
     Ending,
-    /// Everything is answered and closed: viewers may go.
+    /// All commands have completed and all auctions have closed, so viewers can stop.
     Over,
 }
 
-/// What all people know together, and what is asked of them.
+/// State shared by all clients: the workload's phase and what they have observed.
 pub(super) struct Show {
     pub(super) pen: Pen,
     pub(super) shards: u32,
     pub(super) stage: Mutex<Stage>,
     known: Mutex<BTreeMap<AuctionId, Known>>,
     pub(super) past: Past,
-    /// Acts that have no answer yet.
+    /// Number of commands that have no verdict yet.
     pub(super) unanswered: AtomicU64,
-    /// The nodes that take part: the first so many.
+    /// Number of nodes in the cluster. Their ids are `1..=nodes`.
     pub(super) nodes: AtomicU64,
 }
 
@@ -82,7 +82,7 @@ impl Show {
         })
     }
 
-    /// A node that takes part.
+    /// A random node of the cluster.
     pub(super) fn any_node(&self, dice: &mut Dice) -> u64 {
         dice.between(1, self.nodes.load(Ordering::Relaxed))
     }
@@ -99,7 +99,7 @@ impl Show {
         self.known.lock().keys().cloned().collect()
     }
 
-    /// Auctions that nobody has seen closed.
+    /// Auctions that no client has observed as closed.
     pub(super) fn open(&self) -> Vec<AuctionId> {
         let known = self.known.lock();
         known
@@ -109,7 +109,7 @@ impl Show {
             .collect()
     }
 
-    /// Auctions that somebody has seen closed.
+    /// Auctions that some client has observed as closed.
     pub(super) fn over(&self) -> Vec<AuctionId> {
         let known = self.known.lock();
         let over = known.iter().filter(|(_, k)| k.closed);
@@ -120,7 +120,7 @@ impl Show {
         self.known.lock().get(auction).is_some_and(|known| known.closed)
     }
 
-    /// Shards with auctions that are going on, as far as anyone saw.
+    /// Shards with live or paused auctions, as far as the clients know.
     pub(super) fn live(&self) -> BTreeSet<ShardId> {
         let known = self.known.lock();
         let live = known.iter().filter(|(_, k)| k.live && !k.closed);
@@ -162,7 +162,7 @@ pub(super) struct Person {
     pub(super) dice: Dice,
     pub(super) id: Id,
     p: u64,
-    /// Old commands, as they were sent.
+    /// Earlier commands, kept for resending.
     pub(super) sent: Vec<(Invocation, Command)>,
 }
 
@@ -204,12 +204,12 @@ impl Person {
         Id::parse(&self.dice.id("i-"))
     }
 
-    /// Goes on as another client, whom nobody knows.
+    /// Continues under a new process id in the history.
     pub(super) fn turn_new(&mut self) {
         self.p = self.show.pen.person();
     }
 
-    /// A command, to its verdict, however long that takes.
+    /// Retries a command until it gets a verdict, and records each attempt in the history.
     pub(super) async fn until_told(&mut self, inv: Invocation, command: Command) -> Verdict {
         self.show.unanswered.fetch_add(1, Ordering::Relaxed);
         let shard = self.show.shard(&command.auction);
@@ -233,7 +233,7 @@ impl Person {
                 return verdict;
             }
             self.show.pen.answer(called, words::unknown());
-            // The old number never speaks again: its call may still act.
+            // The timed-out call may still take effect, so its process id must not be used again.
             self.turn_new();
         }
     }
@@ -269,7 +269,7 @@ impl Person {
         }
     }
 
-    /// Holds one auction after another, until the show ends.
+    /// Runs one auction after another until the workload ends.
     pub(super) async fn sell(mut self, stall: u64) {
         for n in 0.. {
             if !self.think(1, 400).await {
@@ -292,7 +292,7 @@ impl Person {
         }
     }
 
-    /// Until the auction is closed: now and then a pause, an extension, or the end of it.
+    /// Randomly pauses, resumes, extends or cancels the auction until it closes.
     async fn hold(&mut self, auction: &AuctionId) {
         while self.think(300, 2_500).await {
             let known = self.show.known.lock().get(auction).cloned().unwrap_or_default();
@@ -322,7 +322,7 @@ impl Person {
     }
 
     async fn act(&mut self, auction: &AuctionId, f: &str, arg: Option<&str>, action: Action) {
-        // Who is told that this is too old, having heard nothing for long, has heard something now: then it is a new one.
+        // On `Expired`, send a new command. The rejection has refreshed the shard time used for `first_sent`.
         while let Some(id) = self.idem() {
             let inv = Invocation {
                 f: f.into(),
@@ -382,7 +382,7 @@ impl Person {
             .learn(&view.id, view.seq, Some(view.phase), view.price, view.leader.as_ref());
     }
 
-    /// Watches one auction to its end and beyond, at one node after the other.
+    /// Follows one auction until the end of the run, reconnecting to a random node from time to time.
     pub(super) async fn watch(mut self, auction: AuctionId) {
         let mut seen: Option<Position> = None;
         while *self.show.stage.lock() != Stage::Over {
@@ -428,7 +428,7 @@ impl Person {
         });
     }
 
-    /// False: this node is behind what was seen elsewhere, and no use.
+    /// Records a feed item. Returns false if the node is behind what this viewer has already seen.
     pub(super) fn take(
         &mut self,
         auction: &AuctionId,

@@ -1,4 +1,4 @@
-//! Mistakes that every node of a simulation makes, to show that the seeds find them: each within a bound.
+//! Mutation testing of the simulator: injects a known bug into every node, and requires some seed to detect it.
 
 use super::{Scene, SimOptions, child, jobs, replay};
 use judge::check::Status;
@@ -9,33 +9,33 @@ use std::{
     thread,
 };
 
-/// A mistake: its name, what it is, how to make it, and within how many seeds it must be found. 0: so few schedules show it
-/// that no bound is kept (it is tried on as many seeds as were asked for, and `all` leaves it out).
+/// A mutant: its name, description and switch, and the number of seeds within which it must be detected. If `within` is
+/// 0, detection is too rare for a bound: the mutant runs on the requested number of seeds, and `all` skips it.
 ///
-/// Against some things there are two safeguards, one behind the other; a mistake in the second shows only where the first is
-/// gone, so both go at once. That the first alone is no loss is a row of its own, which no seed may find (`sound`): it
-/// also says that the second is enough.
+/// Some properties have two safeguards in series. A bug in the second is visible only without the first, so its mutant
+/// disables both. A separate row (`sound`) disables only the first and must pass, which shows that the second is
+/// enough.
 struct Row {
     name: &'static str,
     what: &'static str,
     sow: fn(),
     within: u64,
-    /// No mistake: this many seeds must all pass.
+    /// The mutant must be harmless: all `within` seeds must pass.
     sound: bool,
-    /// Where it shows.
+    /// The scenario that exposes it.
     world: World,
 }
 
-/// In which world a mistake is looked for.
+/// The scenario in which a mutant runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum World {
-    /// What seeds make.
+    /// The default random workload and faults.
     Usual,
-    /// Windows so narrow that lanes fall behind.
+    /// Small proposal windows, so that command queues build a backlog.
     Narrow,
-    /// A machine loses its power while everything rests.
+    /// Power loss while all shards are quiesced.
     Dark,
-    /// A crowd bids on one auction.
+    /// One hot auction.
     Storm,
 }
 
@@ -245,7 +245,7 @@ const ROWS: &[Row] = &[
         name: "paged-out-unsynced",
         what: "settled auctions leave memory before they are durable",
         sow: raft!(PagedOutUnsynced),
-        // A replica that lost some gets them from the others: one seed in twenty takes the power from so many that nobody has them.
+        // Peers can supply lost records. Only 1 seed in 20 cuts power to enough nodes to lose all copies.
         within: 60,
         sound: false,
         world: World::Usual,
@@ -278,7 +278,7 @@ const ROWS: &[Row] = &[
         name: "forgets-early",
         what: "a refusal is forgotten when half its time is over",
         sow: core!("forgets-early"),
-        // One seed in twenty sends a refused id again in the second half of its time.
+        // Only 1 seed in 20 resends a rejected id in the second half of its retention period.
         within: 60,
         sound: false,
         world: World::Usual,
@@ -309,13 +309,13 @@ fn row(name: &str) -> anyhow::Result<&'static Row> {
     })
 }
 
-/// Has every node of this process make a mistake.
+/// Enables a mutant on every node in this process.
 pub(super) fn sow(name: &str) -> anyhow::Result<()> {
     (row(name)?.sow)();
     Ok(())
 }
 
-/// One mistake: found within its bound, or not.
+/// Runs one mutant until a seed detects it or its bound is reached.
 pub(super) fn one(name: &str, options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
     let row = row(name)?;
     let options = &SimOptions {
@@ -340,10 +340,10 @@ pub(super) fn one(name: &str, options: &SimOptions, out: &mut String) -> anyhow:
     Ok(if row.sound { Status::Pass } else { Status::Fail })
 }
 
-/// All of them.
+/// Runs every mutant that has a bound.
 pub(super) fn all(options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
     let rows: Vec<&'static Row> = ROWS.iter().filter(|row| row.within > 0).collect();
-    // As many at a time as there are processors, each the next that nobody has taken: some take twenty seeds, most take one.
+    // Workers claim mutants one at a time, because most need one seed and some need twenty.
     let next = AtomicUsize::new(0);
     let work = || {
         let mut told = Vec::new();

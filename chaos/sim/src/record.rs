@@ -1,7 +1,7 @@
-//! Writes a run's history as it happens, in memory: edges and the harness share one pen.
+//! Records a run's history in memory. The edges and the harness share one recorder.
 //!
-//! Everything runs on one thread, so the order of writing is the order of things. A moment is the simulated ms and, in
-//! its lower digits, how many lines were written before in it: two things of the same ms stay in their order.
+//! The simulation is single-threaded, so records are written in real order. A timestamp is the simulated millisecond
+//! plus a counter in its nanosecond digits, which preserves the order within a millisecond.
 
 use judge::history::{Backlog, ClockStall, Completion, Invocation, Nanos, Record};
 use parking_lot::Mutex;
@@ -21,19 +21,19 @@ struct Page {
     ops: u64,
     people: u64,
     held: BTreeSet<(u32, u64)>,
-    /// (node, shard, office, auction).
+    /// Backlogs already recorded, as (node, shard, leader epoch, auction).
     behind: BTreeSet<(u64, u32, (u64, u32), String)>,
 }
 
-/// The pen.
+/// A shared handle to the history recorder.
 #[derive(Clone, Default)]
 pub(super) struct Pen {
     page: Arc<Mutex<Page>>,
-    /// The world's clock, ms.
+    /// The global simulation time.
     now_ms: Arc<AtomicU64>,
 }
 
-/// A call that waits for its answer.
+/// An operation that has been invoked and has not completed.
 pub(super) struct Called {
     p: u64,
     op: u64,
@@ -63,7 +63,7 @@ impl Pen {
         page.lines.push(record(t));
     }
 
-    /// A new sequential client, or viewer, or connection.
+    /// Allocates an id for a sequential client, a viewer or a subscription.
     pub(super) fn person(&self) -> u64 {
         let mut page = self.page.lock();
         page.people += 1;
@@ -89,7 +89,7 @@ impl Pen {
         self.write(|t| Record::Completion(Completion { t, p, op, ..ret }));
     }
 
-    /// A hold, as the first who hears of it tells it.
+    /// Records a clock stall, the first time that any viewer observes it.
     pub(super) fn held(&self, shard: u32, stamp: u64, dms: u64) {
         let first = self.page.lock().held.insert((shard, stamp));
         if first {
@@ -97,7 +97,7 @@ impl Pen {
         }
     }
 
-    /// A lane that was behind, when a replica tells it first.
+    /// Records an auction's backlog at a leader change, once per replica.
     pub(super) fn behind(&self, node: u64, shard: u32, b: &raft_store::Behind) {
         let (office, a) = ((b.office.term, b.office.turn), b.auction.to_string());
         let first = self.page.lock().behind.insert((node, shard, office, a.clone()));

@@ -1,8 +1,8 @@
-//! One run of a simulation: a seed, a world, people, faults; then quiet, and judgement.
+//! One simulation run: boots a cluster, runs the workload under faults, heals the cluster and checks the history.
 //!
 //! ```text
-//!   boot ----> people act, faults come and go ----> all faults healed ----> nobody acts any more ----> judge
-//!              `seconds`: safety                    2 s: acts must succeed   until all is answered and closed: liveness
+//!   boot ----> workload with faults ----> faults healed ----> no new commands ----> check
+//!              `seconds`: safety          2 s of workload     until all complete and close: liveness
 //! ```
 
 use super::{
@@ -31,51 +31,51 @@ use std::{
     time::Duration,
 };
 
-/// Nodes that the cluster is born with, and nodes that join.
+/// Number of initial members. `MORE` nodes join later.
 const NODES: u64 = 3;
 const MORE: u64 = 1;
 const SHARDS: u32 = 2;
 const EDGES: u64 = 2;
-/// hold_ms + grace_ms of the nodes.
+/// The checkers' clock tolerance: the nodes' `hold_ms` plus `grace_ms`.
 const EPS_MS: u64 = 350;
-/// Until every node has a map and knows leaders.
+/// Deadline for every node to have a cluster map and know the leaders.
 const BOOT_MS: u64 = 10_000;
-/// Before an operator looks at what rotted, and how long a restart takes.
+/// Delay before the final scrub for bit rot. `RESTART_MS` is the downtime of the restart after it.
 const INSPECT_MS: u64 = 1_000;
 const RESTART_MS: u64 = 300;
-/// People go on for so long when all is healed.
+/// How long the workload continues after all faults have ended.
 const HEALED_MS: u64 = 2_000;
-/// Then everything is answered and closed within this: the longest auction with its extensions and pauses, and a bit.
+/// Deadline for all commands to complete and all auctions to close, allowing for extensions and pauses.
 const LIVELY_MS: u64 = 30_000;
-/// Then every move has come to its end within this.
+/// Deadline for all replica moves to finish.
 const MOVED_MS: u64 = 30_000;
-/// Then replicas agree within this.
+/// Deadline for the replicas to converge.
 const EQUAL_MS: u64 = 5_000;
 
-/// What a run is started with.
+/// The parameters of a run.
 #[derive(Clone, Debug)]
 pub(super) struct Options {
     pub(super) seed: u64,
-    /// How long people act under faults.
+    /// Duration of the fault phase.
     pub(super) seconds: u64,
     pub(super) verbose: bool,
-    /// Lanes fall behind, as they do under a crowd.
+    /// Use small proposal windows, so that command queues build a backlog as they do under heavy load.
     pub(super) narrow: bool,
 }
 
-/// What it came to.
+/// The result of a run.
 pub(super) struct Outcome {
     pub(super) passed: bool,
     pub(super) failed: Vec<String>,
-    /// Of everything that happened, in order: the same seed has the same.
+    /// Hash of the whole trace. The same seed must always give the same hash.
     pub(super) hash: String,
     pub(super) sim_ms: u64,
     pub(super) bids: u64,
     pub(super) faults: u64,
-    /// Moves that were begun, and pieces of snapshots that were taken in.
+    /// Replica moves started. `pieces` counts the snapshot chunks received.
     pub(super) moves: u64,
     pub(super) pieces: u64,
-    /// How often what was cold was met, by whom, and old ids came again, by what they were told.
+    /// Cold-store accesses by kind. `again` counts the resent commands by outcome.
     pub(super) cold: BTreeMap<&'static str, u64>,
     pub(super) again: BTreeMap<&'static str, u64>,
     pub(super) text: String,
@@ -83,7 +83,7 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    /// Of a scene, which has findings and no history.
+    /// The result of a scripted scenario, which has violations but no history.
     pub(super) fn of_scene(sim_ms: u64, trace: Sha256, mut text: String, findings: &[String]) -> Outcome {
         for finding in findings {
             let _ = writeln!(text, "    fail: {finding}");
@@ -119,7 +119,7 @@ struct World {
     trace: Sha256,
 }
 
-/// Runs a seed, on a fresh thread after `doors::begin`: once in a process.
+/// Runs one seed. Call it once per process, on a new thread, after `doors::begin`.
 pub(super) fn run(options: &Options) -> Outcome {
     raft_store::sim::begin();
     let mut world = World::new(options);
@@ -179,7 +179,7 @@ impl World {
         Ok(())
     }
 
-    /// Who leads and who stamps, by each node's own word, and how far each shard is.
+    /// Samples every node's leaders, clocks and progress, for the invariant checks and the trace hash.
     fn look(&mut self) {
         if !self.nemesis.rests() {
             self.seen.wrong(self.cluster.now_ms);
@@ -216,7 +216,7 @@ impl World {
         }
     }
 
-    /// Ticks until something is so; an error when it isn't within `ms`.
+    /// Ticks until the condition holds. Fails if that takes longer than `ms`.
     fn until(&mut self, ms: u64, what: &str, so: impl Fn(&World) -> bool) -> Result<(), String> {
         let until = self.cluster.now_ms + ms;
         while !so(self) {
@@ -263,13 +263,13 @@ impl World {
         })?;
         self.until(MOVED_MS, "S1: all moves over", World::settled)?;
         self.until(EQUAL_MS, "S1: all replicas equal", World::equal)?;
-        // The last events are on their way to viewers.
+        // Let the last events reach the viewers.
         self.pass(2_000)?;
         *self.show.stage.lock() = Stage::Over;
         self.stray()
     }
 
-    /// So much time passes.
+    /// Advances the simulation by `ms`.
     fn pass(&mut self, ms: u64) -> Result<(), String> {
         let until = self.cluster.now_ms + ms;
         while self.cluster.now_ms < until {
@@ -286,7 +286,7 @@ impl World {
             .all(|ready| *ready == Some(true))
     }
 
-    /// Whoever was let in starts, as the replica that the map says.
+    /// Boots the next node once its join is committed, with the meta replica id that the map assigns to it.
     fn welcome(&mut self) {
         let at = self.cluster.begun;
         let Some(machine) = self.cluster.machines.get(at) else {
@@ -310,11 +310,11 @@ impl World {
         hosts.len() == self.cluster.begun && operator::has_settled(&hosts)
     }
 
-    /// One clock goes wrong while nothing else is, and nobody bids any more (what a fast clock does before it is caught
-    /// isn't promised): it must be told from the others, lose what it leads, and be trusted again once it is right.
+    /// S10: skews one clock. Its node must be flagged, give up its leaderships, and be cleared after the repair. This
+    /// runs after the workload, because nothing is guaranteed for a fast clock until it is detected.
     fn stray(&mut self) -> Result<(), String> {
         let trusted = |world: &World| (0..world.cluster.begun).all(|at| !clocks::accused(&world.cluster, at));
-        // Where all had been accused because two were wrong, nobody could take over.
+        // Two faulty clocks can leave every node flagged, and then none could take over leadership.
         self.until(clocks::TRUSTED_MS, "S10: everybody is trusted", trusted)?;
         let (at, faults) = self.clocks.fault(&mut self.cluster);
         self.until(
@@ -336,7 +336,7 @@ impl World {
         )
     }
 
-    /// All replicas of each shard have applied the same, and hold the same.
+    /// Whether all replicas of each shard have the same applied index and state digest.
     fn equal(&self) -> bool {
         let mut states: BTreeMap<u32, BTreeSet<(u64, [u8; 32])>> = BTreeMap::new();
         let digest = |host: &raft_store::Host, shard| host.digest(ShardId(shard)).unwrap_or_default();
@@ -357,7 +357,7 @@ impl World {
     fn finish(mut self, options: &Options) -> Outcome {
         let moves = |_, host: &raft_store::Host| host.map().borrow().steering.move_ids;
         let moves = self.cluster.ask(moves).into_iter().flatten().max().unwrap_or(0);
-        // Before the harness itself reads everything.
+        // Read the counters before the harness's own reads add to them.
         let cold = raft_store::sim::cold();
         let (missing, again) = self.show.past.take();
         missing
@@ -394,7 +394,7 @@ impl World {
         }
     }
 
-    /// Every replica has all that was ever made (S11), once all are equal.
+    /// S11: every replica has every created auction. Skipped unless the replicas have converged.
     fn nothing_missing(&mut self) {
         if !self.equal() {
             return;
@@ -409,13 +409,13 @@ impl World {
         }
     }
 
-    /// Every replica's log of every auction, from that replica; gives the longest of each.
+    /// Writes every replica's events to the history. Returns the longest event log of each auction.
     fn dump(&mut self) -> BTreeMap<AuctionId, Vec<Arc<Event>>> {
         let mut logs: BTreeMap<AuctionId, Vec<Arc<Event>>> = BTreeMap::new();
         let all = self.show.auctions();
         let places: Vec<(AuctionId, ShardId)> = all.into_iter().map(|a| (a.clone(), self.show.shard(&a))).collect();
         let dumped = self.cluster.ask(|node, host| {
-            // A simulated disk answers at once.
+            // The simulated disk responds immediately, so a single poll is enough.
             let log = |(a, shard): &(AuctionId, ShardId)| host.events(*shard, a, 0, usize::MAX).now_or_never()?.ok();
             (node, places.iter().map(log).collect::<Vec<_>>())
         });
@@ -435,7 +435,7 @@ impl World {
     }
 }
 
-/// Whose lanes were behind at each shard's last offices, by the word of one node.
+/// The backlogs that one node observed at each shard's recent leader changes.
 fn behind(host: &raft_store::Host) -> Vec<(ShardId, raft_store::Behind)> {
     let of = |shard: u32| {
         host.behind(ShardId(shard))
@@ -445,8 +445,8 @@ fn behind(host: &raft_store::Host) -> Vec<(ShardId, raft_store::Behind)> {
     (1..=SHARDS).flat_map(of).collect()
 }
 
-/// How commands are packed into entries: it must make no difference, so it is another one in each seed. A narrow window makes
-/// lanes that are behind, which a few people wouldn't otherwise.
+/// Picks batching options per seed, since they must not affect correctness. `narrow` produces backlogs, which so few
+/// clients could not otherwise cause.
 fn packing(dice: &mut Dice, narrow: bool) -> lanes::Options {
     let usual = lanes::Options::default();
     if narrow {
@@ -467,7 +467,7 @@ fn packing(dice: &mut Dice, narrow: bool) -> lanes::Options {
     }
 }
 
-/// For how long what is over stays where it is: shorter than a run mostly, so that it is seen to go, and to stay known.
+/// Picks retention periods per seed. Most are shorter than a run, so that eviction and expiry are exercised.
 fn memory(dice: &mut Dice) -> Memory {
     let usual = Memory::default();
     Memory {
@@ -503,7 +503,7 @@ fn meta(seed: u64, memory: Memory) -> Meta {
     }
 }
 
-/// Everyone at one edge; never ends, so that the edge goes on.
+/// Runs all clients of one edge. Never returns, which keeps the edge's host alive.
 async fn people(show: Arc<Show>, post: Post, edge: u64, dice: Dice) -> turmoil::Result {
     let way = Edge::open(post, show.clone(), (edge + 1) << 40).await?;
     let person = |n: u64, id: String| Person::new(show.clone(), way.clone(), dice.fork(n), &id);

@@ -1,24 +1,24 @@
-//! The storm: a crowd bids on one auction as fast as it is answered, beside others in its shard, and nothing is broken.
+//! Scenario: one hot auction saturates a healthy shard, and must not delay the other auctions in it.
 //!
 //! ```text
-//!   CROWD clients --bid, answer, bid …--> hot lane    |||||||||||||||  \
-//!   one client each, now and then ------> six others  |                 > --> an entry of WINDOW commands a round trip
-//!                                                     (fair turns)     /
+//!   CROWD closed-loop clients ------> hot queue   |||||||||||||||  \
+//!   one occasional bidder each -----> six others  |                 > --> one entry of WINDOW commands per round trip
+//!                                                 (fair queuing)   /
 //! ```
 //!
-//! What a round trip costs is simulated (1-4 ms a way, up to 2 ms a disk), and how much fits into one is an option. So the
-//! shard has a capacity here, some thousand bids a second, and the crowd wants a multiple of it. What a bid costs in processor time
-//! isn't simulated: `chaos run chaos/plans/neighbours.toml` has that, on real machines.
+//! The simulated latency (1-4 ms per hop, up to 2 ms per disk write) and the window limit the shard to a few thousand
+//! bids a second, and the clients offer several times that. CPU cost is not simulated: `chaos run
+//! chaos/plans/neighbours.toml` covers it on real machines.
 //!
-//! | | what is judged | promise |
+//! | check | property | guarantee |
 //! |---|---|---|
-//! | T1 | a neighbour's bid waits for the entry that is on its way and for its own, no longer; it is never turned away, and the crowd is | G7 |
-//! | T2 | each close is committed within 100 ms of its deadline, the hot one's, too | G4 |
-//! | T3 | the clock loses no time, and entries come at the pace of beats | G4 |
+//! | T1 | a neighbour's bid waits only for the entry in flight and its own; only the hot auction's bids are shed | G7 |
+//! | T2 | every close, including the hot auction's, commits within 100 ms of its deadline | G4 |
+//! | T3 | the shard clock loses no time, and entries commit at the tick rate | G4 |
 //!
-//! The mistakes that these are for can be planted: turns for the fullest lane, and room for whatever comes (`plants`).
+//! `plants` has two mutants for these checks: serving the longest queue first, and unbounded queues.
 //!
-//! Deliberately absent: edges (everyone asks the leader itself), faults: `run` has both.
+//! Clients call the leader directly, and there are no faults. `run` covers edges and faults.
 
 use super::{
     cluster::Cluster,
@@ -49,33 +49,33 @@ use tokio::time::Instant;
 const NODES: u64 = 3;
 const SHARD: ShardId = ShardId(1);
 const NEIGHBOURS: u64 = 6;
-/// Clients of the hot auction, each with a bid on its way at any time.
+/// Clients of the hot auction, each with one bid in flight.
 const CROWD: u64 = 1_000;
-/// Commands in flight, and in an entry.
+/// Maximum number of commands in flight, and per entry.
 const WINDOW: usize = 32;
-/// Until the shard is led from home.
+/// Deadline for the shard to reach its preferred leader.
 const SETTLED_MS: u64 = 60_000;
-/// Neighbours are alone for so long.
+/// How long the neighbours run before the load starts.
 const QUIET_MS: u64 = 1_000;
-/// The hot auction lasts for so long, most of the others less.
+/// Duration of the hot auction. Most neighbours close earlier.
 const HOT_MS: u64 = 5_000;
-/// A close is committed within this (G4).
+/// Maximum delay of a close (G4).
 const CLOSE_MS: u64 = 100;
-/// What the shard's clock may lose where nothing is wrong: a look at each end.
+/// Time that a healthy shard's clock may appear to lose: one polling interval at each end of the measurement.
 const LOST_MS: u64 = 20;
 
-/// What everybody writes on.
+/// Measurements and violations, shared by all tasks.
 #[derive(Default)]
 struct Board {
-    /// What the crowd bids next.
+    /// The amount of the next bid on the hot auction.
     next: AtomicU64,
     stormy: AtomicBool,
-    /// Of the crowd: bids that were judged, and that were turned away.
+    /// Bids on the hot auction that got a verdict. `busy` counts those that were shed.
     judged: AtomicU64,
     busy: AtomicU64,
-    /// Neighbours' longest waits in the quiet and in the storm, ms.
+    /// The highest bid latency of any neighbour before and during the load, in ms.
     waits: Mutex<[u64; 2]>,
-    /// How late each close was committed, ms.
+    /// The delay of each close, in ms.
     closes: Mutex<BTreeMap<AuctionId, u64>>,
     findings: Mutex<Vec<String>>,
 }
@@ -93,11 +93,11 @@ struct Storm {
     cluster: Cluster,
     dice: Dice,
     board: Arc<Board>,
-    /// When, and where the shard's clock was, ms.
+    /// Baseline for T3: a simulation time and the shard time at that moment, in ms.
     since: Option<(u64, u64)>,
 }
 
-/// Runs a seed, on a fresh thread after `doors::begin`: once in a process.
+/// Runs the scenario for one seed. Call it once per process, on a new thread, after `doors::begin`.
 pub(super) fn run(seed: u64) -> run::Outcome {
     raft_store::sim::begin();
     let mut storm = Storm::new(seed);
@@ -173,7 +173,7 @@ impl Storm {
                 tokio::spawn(crowd(host.clone(), board.clone(), hot.clone(), n));
             }
         });
-        // Neighbours' bids cut their time, or it lasts as long as it said.
+        // Bids can only shorten the neighbours' auctions, so the configured durations bound this wait.
         self.until(HOT_MS + 3_000, "T2: all closed", |storm| {
             storm.board.closes.lock().len() as u64 == NEIGHBOURS + 1
         })?;
@@ -181,7 +181,7 @@ impl Storm {
         Ok(())
     }
 
-    /// The machine that leads the shard, once that is who should.
+    /// The index of the shard's leader, once all nodes agree that it is the preferred one.
     fn leader(&self) -> Option<usize> {
         let home = |_, host: &Host| {
             let home = host.map().borrow().preferred_leader(SHARD);
@@ -197,7 +197,7 @@ impl Storm {
             .is_some_and(|(since, _)| self.cluster.now_ms >= since + QUIET_MS)
     }
 
-    /// Whether entries come as often as beats must, and the clock goes as time does.
+    /// T3: checks that entries commit at the tick rate, and that the shard clock keeps up with simulation time.
     fn pace(&mut self) {
         let reading = |_, host: &Host| host.readings().into_iter().find(|reading| reading.shard == SHARD);
         let Some(reading) = self.cluster.ask(reading).into_iter().flatten().flatten().next() else {
@@ -207,7 +207,7 @@ impl Storm {
             return;
         }
         let now = self.cluster.now_ms;
-        // From its first step on: an office begins with a grace, in which it stands.
+        // Measure from the clock's first advance, because it is stopped during a new epoch's grace period.
         let moved = self.since.filter(|(_, at)| *at != reading.now.0);
         let (since, at) = moved.unwrap_or((now, reading.now.0));
         self.since = Some((since, at));
@@ -227,7 +227,7 @@ impl Storm {
 
     fn judge(&self) {
         let [quiet, beside] = *self.board.waits.lock();
-        // The entry that is on its way, its own, and a look.
+        // One round trip for the entry in flight, one for the bid's own entry, and one polling interval.
         let most = 2 * TRIP_MS + clock::Options::default().look_ms;
         if beside > most {
             let what = format!("T1: a neighbour's bid waited {beside} ms, {most} are allowed; {quiet} in the quiet");
@@ -277,7 +277,7 @@ async fn ask(host: &Host, lot: &AuctionId, who: &str, id: &str, action: Action) 
 
 async fn sell(host: &Host, board: &Board, lot: &AuctionId, lasts: u64) {
     let mut definition = people::definition(&self::lot("seller"), lasts);
-    // Nothing but time ends the storm.
+    // Disable the rush rule for the hot auction, so that bids do not shorten it.
     definition.terms.time.rush = definition.terms.time.rush.filter(|_| lot.as_str() != "hot");
     let create = Action::Create(Box::new(definition));
     for (id, action) in [("create", create), ("start", Action::Start { schedule_version: None })] {
@@ -288,7 +288,7 @@ async fn sell(host: &Host, board: &Board, lot: &AuctionId, lasts: u64) {
     }
 }
 
-/// Until its auction closes: how long each bid takes.
+/// Bids on a neighbouring auction until it closes, and records the latency.
 async fn neighbour(host: &Host, board: &Board, lot: &AuctionId, mut dice: Dice) {
     let mut price = START_PRICE;
     for turn in 0.. {
@@ -309,7 +309,7 @@ async fn neighbour(host: &Host, board: &Board, lot: &AuctionId, mut dice: Dice) 
     }
 }
 
-/// One of the crowd: never without a bid on its way, until the auction closes.
+/// A closed-loop client that bids on the hot auction until it closes.
 async fn crowd(host: Host, board: Arc<Board>, hot: AuctionId, n: u64) {
     let who = format!("one-{n}");
     loop {
@@ -326,7 +326,7 @@ async fn crowd(host: Host, board: Arc<Board>, hot: AuctionId, n: u64) {
     }
 }
 
-/// Notes how far the shard's clock is when the close comes out of the log.
+/// Records the delay of an auction's close: the shard time at which the event is delivered, minus its timestamp.
 async fn watch(host: Host, board: Arc<Board>, lot: AuctionId) {
     let Ok(mut feed) = host.follow(SHARD, &lot, None).await else {
         return board.find(format!("S1: {lot} can't be followed"));

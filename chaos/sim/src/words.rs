@@ -1,4 +1,4 @@
-//! The core's words in the words of a history.
+//! Converts the `auction` crate's verdicts, views and events to the checker's history records.
 
 use auction::{AuctionView, Event, EventKind, Outcome, Phase, Verdict, chain};
 use judge::history::{Completion, Log, ViewerEvent};
@@ -7,7 +7,7 @@ pub(super) fn is_closed(phase: Phase) -> bool {
     matches!(phase, Phase::Closed(_))
 }
 
-/// What a history says of a verdict.
+/// The completion record of a command.
 pub(super) fn judged(verdict: &Verdict) -> Completion {
     Completion {
         st: if verdict.outcome.is_ok() { "ok" } else { "fail" }.into(),
@@ -31,7 +31,7 @@ pub(super) fn unknown() -> Completion {
     }
 }
 
-/// What a read found.
+/// The completion record of a read.
 pub(super) fn version(view: &AuctionView) -> Completion {
     Completion {
         st: "ok".into(),
@@ -57,7 +57,7 @@ pub(super) fn snap(seq: u64, view: &AuctionView) -> ViewerEvent {
     }
 }
 
-/// The phase that an event leaves an auction in, if it says.
+/// The auction's phase after an event, if the event sets it.
 pub(super) fn phase_after(event: &Event) -> Option<Phase> {
     match event.kind {
         EventKind::Close { outcome } => Some(Phase::Closed(outcome)),
@@ -67,7 +67,7 @@ pub(super) fn phase_after(event: &Event) -> Option<Phase> {
     }
 }
 
-/// An event as a viewer writes it down.
+/// The record of a viewer receiving an event.
 pub(super) fn event(event: &Event) -> ViewerEvent {
     let log = log(event);
     ViewerEvent {
@@ -83,7 +83,7 @@ pub(super) fn event(event: &Event) -> ViewerEvent {
     }
 }
 
-/// An event as it stands in a replica's log: the cells that its hash is of.
+/// The record of an event in a replica's log, with the fields that the hash chain covers.
 pub(super) fn log(event: &Event) -> Log {
     let line = chain::line(event);
     let amt = match line.amt {
@@ -113,7 +113,7 @@ pub(super) fn log(event: &Event) -> Log {
     }
 }
 
-/// Whether an event ends an auction by decision, not by time.
+/// Whether an event cancels the auction.
 pub(super) fn is_cancel(event: &Event) -> bool {
     matches!(
         event.kind,

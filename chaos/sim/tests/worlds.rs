@@ -1,4 +1,4 @@
-//! `chaos-sim` as a program: a seed is the same world each time, and a world with a mistake in it is found out.
+//! End-to-end tests of `chaos-sim`: seeds are deterministic, and an injected bug is detected.
 //!
 //! Needs `--features sim/world`, which the `unit` stage of `make test` turns on.
 
@@ -6,7 +6,7 @@
 
 use std::process::Command;
 
-/// What `chaos-sim` says of itself: seeds that passed, and seeds that failed.
+/// Runs `chaos-sim`, asserts that it succeeds, and returns its counts of passed and failed seeds.
 fn sim(words: &str) -> (String, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_chaos-sim"))
         .args(words.split(' '))
@@ -32,7 +32,7 @@ fn a_seed_is_the_same_world_each_time() {
     assert_eq!(sim("--seeds 10 --twice"), ("10".into(), "0".into()));
 }
 
-/// It fails unless a seed finds the mistake.
+/// `chaos-sim` exits with an error unless a seed detects the mutant.
 #[test]
 fn a_planted_mistake_is_found() {
     sim("--plant ack-before-fsync");
