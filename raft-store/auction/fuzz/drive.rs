@@ -1,10 +1,10 @@
-//! Reads arbitrary bytes as log entries, applies them, and looks whether what must always hold still holds.
+//! The fuzz driver: decodes arbitrary bytes into log entries, applies them and checks the invariants.
 //!
-//! Nothing about the entries is sane: any stamps, any numbers and offices, unknown auctions, values at every edge. What
-//! must hold all the same: `apply` ends without a panic; versions have no gap; stamps and prices of an auction never
-//! fall; one close ends it; snapshots keep the digest; every log proves itself.
+//! Entries can have any timestamps, sequence numbers and leader epochs, unknown auctions and boundary values. Even so,
+//! `apply` must not panic, versions have no gaps, an auction's times and prices never decrease, nothing follows a
+//! close, snapshots preserve the digest, and every event log verifies.
 //!
-//! Shared by the fuzz target and by `tests/arbitrary.rs`.
+//! Shared by the fuzz target and `tests/arbitrary.rs`.
 
 use auction::{
     Action, Actor, Applied, Command, Currency, Definition, Entry, Hold, Id, Limits, Office, Phase, Reserve, Rights,
@@ -14,7 +14,7 @@ use auction::{
     verify,
 };
 
-/// Bytes as a stream of choices; zeros when they are used up.
+/// The input as a stream of choices. Yields zeros once it is exhausted.
 struct Bytes<'a>(&'a [u8]);
 
 impl Bytes<'_> {
@@ -30,7 +30,7 @@ impl Bytes<'_> {
         self.byte() % n
     }
 
-    /// A number: small, of a few bytes, or at an edge.
+    /// A small, two-byte or boundary value.
     fn number(&mut self) -> u64 {
         match self.below(8) {
             0 => 0,
@@ -132,7 +132,7 @@ fn action(bytes: &mut Bytes<'_>) -> Action {
                 _ => Standing::Barred { staff: true },
             }),
         },
-        // Seldom, or few would ever begin.
+        // Rare, or few auctions would ever start.
         16 if bytes.below(4) == 0 => Action::Delete {
             version: bytes.maybe(|b| b.number() as u32),
         },
@@ -153,7 +153,7 @@ fn entry(bytes: &mut Bytes<'_>, shard: &Shard, near: u64) -> Entry {
         shard.office()
     };
     let n = if wild { bytes.number() } else { shard.next_n() };
-    // Mostly near the clock; sometimes anywhere.
+    // Usually near the shard's clock, occasionally arbitrary.
     let stamp = |b: &mut Bytes<'_>| match b.below(12) {
         0 => Stamp(b.number()),
         step => Stamp(near.saturating_add(u64::from(step) * 40).saturating_sub(100)),
@@ -207,10 +207,10 @@ fn entry(bytes: &mut Bytes<'_>, shard: &Shard, near: u64) -> Entry {
     }
 }
 
-/// Applies what the bytes say and checks what must hold. Gives back how many (events, closes) they made.
+/// Applies the entries that `bytes` encode and checks the invariants. Returns the number of events and of closes.
 ///
 /// # Panics
-/// When it doesn't hold.
+/// If an invariant is violated.
 pub(crate) fn drive(bytes: &[u8]) -> (usize, usize) {
     let mut bytes = Bytes(bytes);
     let limits = Limits {
@@ -218,7 +218,7 @@ pub(crate) fn drive(bytes: &[u8]) -> (usize, usize) {
         refusals_ms: 1_000,
     };
     let mut shard = Shard::new(limits);
-    // By the first rules, by those that let auctions settle, or by those that seal maxima.
+    // Rules version 1, 2 or 3.
     shard.raise_rules(1 + u32::from(bytes.below(3)));
     while !bytes.0.is_empty() {
         let entry = entry(&mut bytes, &shard, shard.top().0);
@@ -265,7 +265,7 @@ fn check(shard: &Shard, view: &auction::AuctionView) -> (usize, usize) {
     assert_eq!(view.seq, events.len() as u64);
     let head = verify::Head::from(view);
     let lines = events.iter().map(|event| verify::Line::from(&**event));
-    // At the very end of time stamps saturate, and the replay's differences with them.
+    // Timestamps near `u64::MAX` saturate, which breaks the verifier's time differences.
     if shard.top() < Stamp(u64::MAX / 2) {
         verify::verify(&head, lines).unwrap_or_else(|broken| panic!("{broken:?} of {}", view.id));
     }

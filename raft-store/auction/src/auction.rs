@@ -1,16 +1,16 @@
-//! One auction: its state, its timers, and what it shows.
+//! The state of one auction, its timers and its views.
 //!
-//! `run(upto)` lets the auction's own time pass: every timer due by then fires, in due order, anchored at its *due* stamp;
-//! `judge` then looks at a command at its `arrived`. Whoever calls them in this order (`Shard`) gets the promise that a
-//! close never depends on how commands were packed.
+//! `run(upto)` advances the auction's time: timers due by then fire in order, each at its own due time. `judge` then
+//! executes a command at its arrival time. `Shard` calls them in this order, so a close never depends on how commands
+//! were batched into log entries.
 //!
 //! ```text
 //!             run(upto)                       judge(arrived, command), in judge.rs
-//!   due:  close | end of a timed pause        guard (phase) -> who may -> the rule -> event or reason
-//!   holds: after all else at their stamp
+//!   due:  close | end of a timed pause        phase check -> authorization -> rule -> event or rejection
+//!   clock stalls: last among equal times
 //! ```
 //!
-//! Deliberately absent: watermarks, numbering of entries, who else is in the shard (`shard`).
+//! Watermarks and entry sequencing are in `shard`.
 
 use crate::{
     AuctionId, AuctionView, Definition, Event, EventKind, Id, Money, Outcome, Phase, Reason, Stamp, Verdict,
@@ -25,18 +25,18 @@ use crate::{
 use alloc::boxed::Box;
 use alloc::{sync::Arc, vec::Vec};
 
-/// Whose doing an event is.
+/// The time, actor and command id that an event is attributed to.
 #[derive(Clone, Copy)]
 pub(crate) struct Cause<'a> {
     pub(crate) ct: Stamp,
     pub(crate) actor: Option<&'a Id>,
     pub(crate) id: Option<&'a Id>,
-    /// Wall time, where its event bears it.
+    /// Wall time, for the events that carry one.
     pub(crate) at_ms: Option<u64>,
 }
 
 impl Cause<'_> {
-    /// A rule's own doing at `ct`.
+    /// The cause of an event that a rule triggers at `ct`, without an actor.
     pub(crate) fn rule(ct: Stamp) -> Cause<'static> {
         Cause {
             ct,
@@ -47,16 +47,16 @@ impl Cause<'_> {
     }
 }
 
-/// What judging gave out beside the verdict.
+/// Collects the events and changed auctions while an entry is applied.
 #[derive(Default)]
 pub(crate) struct Out {
-    /// What the entry says of wall time.
+    /// The entry's wall time.
     pub(crate) wall_ms: Option<u64>,
     pub(crate) events: Vec<Arc<Event>>,
     pub(crate) changed: Vec<AuctionId>,
 }
 
-/// One auction's state. Fields as in `parts::AuctionParts`, where each is told.
+/// One auction's state. `parts::AuctionParts` documents the persistent fields.
 #[derive(Clone, Debug)]
 pub(crate) struct Auction {
     pub(crate) id: AuctionId,
@@ -80,23 +80,23 @@ pub(crate) struct Auction {
     pub(crate) hold_next: u64,
     pub(crate) events: Vec<Arc<Event>>,
     pub(crate) once: Once,
-    /// The rules that it went live with.
+    /// The rules version that it went live with.
     pub(crate) rules: u32,
     /// An operator paused it.
     pub(crate) frozen: bool,
-    /// It is shown and nothing hangs on it: no part of the digest.
+    /// For display only, and therefore not part of the digest.
     pub(crate) cancel_reason: Option<Box<str>>,
     pub(crate) bidders: Bidders,
-    /// Every sealed maximum, in order.
+    /// Every proxy bid that has a commitment in the log, in event order.
     pub(crate) maxima: Vec<Maximum>,
-    /// The watermark where it lies below the shard's `top` (`lagging`); else a lower bound of it.
+    /// The exact watermark while `lagging` (below the shard's `top`). Otherwise a lower bound on it.
     pub(crate) watermark: Stamp,
     pub(crate) lagging: bool,
-    /// The key under which the shard's timer index holds it.
+    /// Its current key in the shard's timer index.
     pub(crate) timer: Option<Stamp>,
-    /// The key under which the shard's expiry index holds it.
+    /// Its current key in the shard's expiry index.
     pub(crate) expiry: Option<Stamp>,
-    /// The key under which the shard's index of starts holds it.
+    /// Its current key in the shard's index of scheduled starts.
     pub(crate) start_key: Option<u64>,
 }
 
@@ -150,7 +150,7 @@ impl Auction {
         self.events.last().map_or(Stamp(0), |event| event.ct)
     }
 
-    /// Whether its time runs or stands: the phases that holds are declared in.
+    /// Whether it is live or paused, the only phases that record clock stalls.
     pub(crate) fn is_open(&self) -> bool {
         matches!(self.phase, Phase::Live | Phase::Paused)
     }
@@ -190,7 +190,7 @@ impl Auction {
 
     // ---- time
 
-    /// Lets time pass up to `upto`: timers in due order, a hold after all else at its stamp.
+    /// Advances time to `upto`. Timers fire in due order, and a clock stall comes after everything else at its time.
     pub(crate) fn run(&mut self, upto: Stamp, holds: &Holds, plants: Plants, at: Stamp, out: &mut Out) {
         loop {
             let due = self.due();
@@ -219,7 +219,7 @@ impl Auction {
         }
     }
 
-    /// The timer that is due fires, at `ct`.
+    /// Fires the due timer at `ct`: the close, or the end of a timed pause.
     fn fire(&mut self, ct: Stamp, out: &mut Out) {
         if self.phase == Phase::Live {
             let met = self
@@ -237,7 +237,7 @@ impl Auction {
         self.go_on(Cause::rule(ct), out);
     }
 
-    /// Ends a pause that wasn't for want of a picture. Where the picture went meanwhile, it is paused for that now.
+    /// Ends a pause that the stream did not cause. Pauses again if a required stream went down meanwhile.
     pub(crate) fn go_on(&mut self, cause: Cause<'_>, out: &mut Out) {
         let ct = cause.ct;
         self.resume(cause, out);
@@ -280,9 +280,9 @@ impl Auction {
         self.emit(cause, EventKind::Resume { dms }, out);
     }
 
-    // ---- what it shows
+    // ---- verdicts and views
 
-    /// A verdict against the present version.
+    /// A verdict at the current version.
     pub(crate) fn verdict(&self, outcome: Result<(), Reason>, ct: Stamp) -> Verdict {
         Verdict {
             outcome,
@@ -298,7 +298,7 @@ impl Auction {
         }
     }
 
-    /// What to remember of a verdict just given.
+    /// The idempotency record for a verdict at the current version.
     pub(crate) fn record(&self, body: u64, outcome: Result<(), Reason>, ct: Stamp) -> Record {
         Record {
             body,
@@ -311,7 +311,7 @@ impl Auction {
         }
     }
 
-    /// The verdict that was given, again.
+    /// Rebuilds the original verdict from its idempotency record.
     pub(crate) fn remembered(&self, record: &Record) -> Verdict {
         let then = (record.seq as usize).checked_sub(1).and_then(|i| self.events.get(i));
         Verdict {
@@ -328,7 +328,7 @@ impl Auction {
         }
     }
 
-    /// The auction as shown, with what only its own page needs: who may bid, and the maxima once they are opened.
+    /// The detail view: `view` plus the bidders' approval status and, once revealed, the proxy bids.
     pub(crate) fn whole(&self) -> AuctionView {
         AuctionView {
             bidders: self.bidders.shown(),
@@ -341,12 +341,12 @@ impl Auction {
         }
     }
 
-    /// What was hidden is opened when the outcome hung on it.
+    /// Whether the reserve and proxy bids are revealed. They are once they have determined the outcome.
     fn is_opened(&self) -> bool {
         matches!(self.phase, Phase::Closed(Outcome::Sold | Outcome::Unsold))
     }
 
-    /// The auction as lists show it: without what must stay hidden.
+    /// The list view. The reserve is omitted until it is revealed.
     pub(crate) fn view(&self) -> AuctionView {
         let mut definition = self.definition.clone();
         let reserve = definition.terms.reserve;

@@ -1,12 +1,12 @@
-//! Who may bid: whom the seller has let in, up to how much, and who is shut out.
+//! Bidder approval for one auction: who is approved and up to what amount, and who is banned.
 //!
 //! ```text
-//!   nothing said --AskIn--> asked --Stand--> admitted, up to an amount     bids; where the terms ask for approval, only so
-//!        '--------------------'------Stand--> barred                       may neither bid nor ask
+//!   no status --AskIn--> Asked --Stand--> Admitted (up to a limit)   required to bid if the terms demand approval
+//!        '-----------------'------Stand--> Barred                     can neither bid nor request approval
 //! ```
 //!
-//! It is the auction's own affair and in no event: nobody learns from its log who was kept out. What somebody bid before they were barred
-//! stays: no command lowers a live auction's price, so whoever runs the auction lets it stand or calls the auction off.
+//! Status changes emit no events, so the public log does not reveal who was banned. Bids made before a ban remain
+//! valid, because no command lowers a live auction's price. The seller either accepts them or cancels the auction.
 
 use crate::{Id, Money, Reason, fold::Fold, money::MONEY_MAX};
 use alloc::{
@@ -14,40 +14,40 @@ use alloc::{
     vec::Vec,
 };
 
-/// People of whom something is said, in one auction; and as many may be shut out by staff.
+/// Maximum number of bidders with a status in one auction. Staff bans have a separate limit of the same size.
 pub const BIDDERS_MAX: usize = 2_000;
 
-/// What is said of somebody as a bidder.
+/// A bidder's approval status.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Standing {
-    /// They would like to bid.
+    /// Approval was requested.
     Asked,
-    /// They may.
+    /// Approved.
     Admitted {
-        /// The most that they may name; `MONEY_MAX`: whatever they like.
+        /// The highest amount that they may bid. `MONEY_MAX` means no limit.
         up_to: Money,
     },
-    /// They may not.
+    /// Banned.
     Barred {
-        /// By moderators or operators: their seller can't let them in again.
+        /// Whether a moderator or operator imposed the ban. The seller cannot lift such a ban.
         staff: bool,
     },
 }
 
-/// All of whom something is said.
+/// The approval status of one auction's bidders.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Bidders {
-    /// By themselves and by the seller (or by staff in the seller's place).
+    /// Status set by the bidder's request or by the seller (or staff acting for the seller).
     said: BTreeMap<Id, Standing>,
-    /// Shut out by staff. What the seller said of them stays, and holds again when staff let them in.
+    /// Staff bans. They mask the status in `said`, which applies again when the ban is lifted.
     shut: BTreeSet<Id>,
 }
 
-/// As staff's word is shown and kept.
+/// How a staff ban appears in views and snapshots.
 const SHUT: Standing = Standing::Barred { staff: true };
 
 impl Bidders {
-    /// From what `all` gave.
+    /// Rebuilds the state from the output of `all`.
     pub(crate) fn of(all: Vec<(Id, Standing)>) -> Bidders {
         let mut bidders = Bidders::default();
         for (who, standing) in all {
@@ -60,7 +60,7 @@ impl Bidders {
         bidders
     }
 
-    /// All that is said, in order of id: of who was shut out by staff perhaps two things, theirs last.
+    /// Every status, by id. A bidder banned by staff can have two entries, with the staff ban last.
     pub(crate) fn all(&self) -> Vec<(Id, Standing)> {
         let said = self.said.iter().map(|(who, standing)| (who.clone(), *standing));
         let mut all: Vec<_> = said.chain(self.shut.iter().map(|who| (who.clone(), SHUT))).collect();
@@ -68,7 +68,7 @@ impl Bidders {
         all
     }
 
-    /// What holds of each, in order of id.
+    /// Each bidder's effective status, by id.
     pub(crate) fn shown(&self) -> Vec<(Id, Standing)> {
         let all: BTreeMap<Id, Standing> = self.all().into_iter().collect();
         all.into_iter().collect()
@@ -81,7 +81,7 @@ impl Bidders {
         self.said.get(who).copied()
     }
 
-    /// Whether somebody may bid at all; `approval`: only who was admitted.
+    /// Checks that `who` may bid. With `approval`, only approved bidders may.
     pub(crate) fn may(&self, who: &Id, approval: bool) -> Result<(), Reason> {
         match self.get(who) {
             Some(Standing::Barred { .. }) => Err(Reason::Barred),
@@ -91,7 +91,7 @@ impl Bidders {
         }
     }
 
-    /// The most that somebody may name.
+    /// The highest amount that `who` may bid.
     pub(crate) fn limit(&self, who: &Id) -> Money {
         match self.get(who) {
             Some(Standing::Admitted { up_to }) => up_to,
@@ -99,7 +99,7 @@ impl Bidders {
         }
     }
 
-    /// Somebody would like to bid. Asked again, or admitted already: as it was.
+    /// Records a request for approval. Does nothing if the bidder is already pending or approved.
     pub(crate) fn ask(&mut self, who: &Id) -> Result<(), Reason> {
         match self.get(who) {
             Some(Standing::Barred { .. }) => Err(Reason::Barred),
@@ -108,7 +108,7 @@ impl Bidders {
         }
     }
 
-    /// Says something of somebody, or nothing any more. `staff`: it is a moderator's or operator's word.
+    /// Sets or clears a bidder's status. `staff`: the actor is a moderator or operator.
     pub(crate) fn stand(&mut self, who: &Id, standing: Option<Standing>, staff: bool) -> Result<(), Reason> {
         if self.shut.contains(who) && !staff {
             return Err(Reason::Auth);
@@ -123,12 +123,12 @@ impl Bidders {
                 self.shut.insert(who.clone());
             }
             Some(said) => {
-                // Whose word it is, isn't for them to say.
+                // The sender cannot choose the `staff` flag.
                 let bar = Standing::Barred { staff: false };
                 self.put(who, if said == SHUT { bar } else { said })?;
                 self.shut.remove(who);
             }
-            // Staff take back only what staff said: whom the seller shut out stays out.
+            // Staff clear only their own ban. A ban by the seller stays.
             None if staff => drop(self.shut.remove(who)),
             None => drop(self.said.remove(who)),
         }
@@ -143,7 +143,7 @@ impl Bidders {
         Ok(())
     }
 
-    /// A fingerprint; `None` where nothing was said.
+    /// A checksum, or `None` if no bidder has a status.
     pub(crate) fn digest(&self) -> Option<u64> {
         let one = |fold: Fold, (who, standing): &(Id, Standing)| {
             let (kind, amount) = match standing {
@@ -163,13 +163,13 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Replicas that come from a snapshot say the same as those that heard it all.
+    /// A replica restored from a snapshot matches one that applied every command.
     #[test]
     fn what_is_kept_is_what_was_said() {
         let id = |text| Id::parse(text).unwrap();
         let limit = Some(Standing::Admitted { up_to: 5 });
         let mut bidders = Bidders::default();
-        // who | what | by staff
+        // bidder | status | by staff
         for (who, standing, staff) in [
             ("eve", Some(SHUT), false),
             ("zoe", limit, false),

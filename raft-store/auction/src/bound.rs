@@ -1,24 +1,24 @@
-//! What an event binds beside the plain cells of its line: digests of canonical texts.
+//! Commitments: digests that bind an event's extra data and hidden amounts into the hash chain.
 //!
-//! The chain's line has room for an id, a person and an amount (`chain`). What else could be altered goes, as one SHA-256,
-//! into the place of the id, so that whoever knows only the line's form still recomputes every hash. Four texts, cells
-//! divided by `|` (which no id holds), decimal integers, empty where absent, hashes as 64 hex digits:
+//! A chain line has fields for an id, a user and an amount (`chain`). Other data goes into the id field as one SHA-256,
+//! so a verifier that knows only the line format can recompute every hash. In the four canonical texts, `|` (never part
+//! of an id) separates fields, integers are decimal, hashes are 64 hex digits, and absent values are empty:
 //!
 //! ```text
 //!   open     rushroom-open/1|version|seller|actor|id|currency|start_price|increments|duration_ms|rush|soft_close|guests
 //!                           |pause_without_stream|SHA-256(title)|SHA-256(description)|seal
 //!              increments   from:step,from:step…         rush         cut_ppm_max/cut_per_raise_ppm/floor_ms
 //!              guests …     0 or 1                       soft_close   window_ms/reset_to_ms/extensions_max
-//!            by the third rules: rushroom-open/2, with |buy_now|approval|rules behind pause_without_stream
-//!   others   rushroom-event/1|seq|ty|actor|id|until|dms|node|stream          no digest where actor to stream are all absent
+//!            from rules version 3: rushroom-open/2, with |buy_now|approval|rules after pause_without_stream
+//!   others   rushroom-event/1|seq|ty|actor|id|until|dms|node|stream          no digest if actor to stream are all absent
 //!   seal     rushroom-reserve/1|auction|reserve|salt
 //!   maximum  rushroom-maximum/1|auction|bidder|maximum|salt
 //! ```
 //!
-//! Why a seal: the reserve is hidden, yet fixed, and the outcome hangs on it. Its digest alone would be guessed in a second
-//! (there are few likely amounts), so 32 random bytes go in with it. They come from the edge with the definition, because
-//! nothing here may throw dice; reserve and salt are opened together when the auction closes sold or unsold. A cancelled
-//! one's stay hidden: nothing hangs on them, and a re-run may use the same reserve.
+//! A `seal` is a salted commitment (commit-reveal). The reserve decides the outcome, so it must be hidden yet provably
+//! fixed. Likely amounts are easy to brute-force, so 32 random bytes are added. The edge supplies them, since the state
+//! machine is deterministic. Amount and salt are revealed when the auction closes sold or unsold. After a cancellation
+//! they stay hidden: they decided nothing, and a relisting may use the same reserve.
 
 use crate::{
     Definition, Id, Money, Terms,
@@ -27,16 +27,16 @@ use crate::{
 };
 use sha2::{Digest, Sha256};
 
-/// A hidden reserve, and what keeps its seal from being guessed.
+/// A hidden reserve price and the salt for its commitment.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Reserve {
-    /// The least price at which the lot is sold.
+    /// The lowest price at which the item sells.
     pub amount: Money,
     /// 32 random bytes.
     pub salt: [u8; 32],
 }
 
-/// Neither amount nor salt may turn up in a log line.
+/// Keeps the amount and salt out of logs.
 impl core::fmt::Debug for Reserve {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         f.write_str("Reserve(hidden)")
@@ -44,7 +44,7 @@ impl core::fmt::Debug for Reserve {
 }
 
 impl Reserve {
-    /// What is published of it while it is hidden.
+    /// The commitment that is published while the reserve is hidden.
     #[must_use]
     pub fn seal(&self, auction: &str) -> Hash {
         let mut text = Buffer::new();
@@ -56,11 +56,11 @@ impl Reserve {
     }
 }
 
-/// A hidden maximum, as it is kept until the auction closes, and then opened: with the seals in its log everybody can see that
-/// no other amount answered for its bidder.
+/// A proxy bid's hidden maximum. It is revealed at the close, so that anyone can check it against the commitment
+/// in the log and recompute the prices.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Maximum {
-    /// The event that it came with.
+    /// The `seq` of the event that carries its commitment.
     pub seq: u64,
     /// Minor units.
     pub amount: Money,
@@ -68,7 +68,7 @@ pub struct Maximum {
     pub salt: [u8; 32],
 }
 
-/// Neither amount nor salt may turn up in a log line.
+/// Keeps the amount and salt out of logs.
 impl core::fmt::Debug for Maximum {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         write!(f, "Maximum(of event {})", self.seq)
@@ -76,7 +76,7 @@ impl core::fmt::Debug for Maximum {
 }
 
 impl Maximum {
-    /// What is published of it while it is hidden.
+    /// The commitment that is published while the maximum is hidden.
     #[must_use]
     pub fn seal(&self, auction: &str, bidder: &str) -> Hash {
         let mut text = Buffer::new();
@@ -89,19 +89,19 @@ impl Maximum {
     }
 }
 
-/// What an `open` event carries: whose auction, and what its terms are from now on.
+/// The payload of an `open` event: the seller and the commitments to the terms.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Opening {
-    /// Who sells.
+    /// The seller.
     pub seller: Id,
-    /// The digest of everything that is fixed (`Fixed`).
+    /// The digest of the committed terms (`Fixed`).
     pub terms: Hash,
-    /// The reserve's seal; `None`: there is no reserve.
+    /// The commitment to the reserve, if there is one.
     pub seal: Option<Hash>,
 }
 
 impl Opening {
-    /// Of an auction that goes live by `actor`'s command `id`.
+    /// Builds the payload for an auction started by `actor`'s command `id`.
     pub(crate) fn of(
         auction: &str,
         rules: u32,
@@ -131,26 +131,26 @@ impl Opening {
     }
 }
 
-/// Everything that is fixed when an auction goes live, and who made it so.
+/// The committed terms: everything that is fixed when an auction goes live, and the command that started it.
 #[derive(Clone, Copy, Debug)]
 pub struct Fixed<'a> {
-    /// The rules that it goes live with.
+    /// The rules version that it goes live with.
     pub rules: u32,
     /// The definition's version.
     pub version: u32,
-    /// Who sells.
+    /// The seller.
     pub seller: &'a str,
-    /// Who started it, or empty.
+    /// The actor who started it, or empty.
     pub actor: &'a str,
-    /// By which command, or empty.
+    /// The id of the start command, or empty.
     pub id: &'a str,
-    /// One line.
+    /// The title.
     pub title: &'a str,
-    /// Free text.
+    /// The description.
     pub description: &'a str,
-    /// The rules; of the reserve only the seal goes in.
+    /// The terms. The reserve is hashed only through `seal`.
     pub terms: &'a Terms,
-    /// The reserve's seal.
+    /// The commitment to the reserve.
     pub seal: Option<&'a Hash>,
 }
 
@@ -197,7 +197,7 @@ impl Fixed<'_> {
     }
 }
 
-/// What an event other than open, bid and raise says beside its line's plain cells.
+/// The committed details of an event other than open, bid or raise that have no field in its chain line.
 #[derive(Clone, Copy, Default, Debug)]
 #[allow(missing_docs)] // the fields of `Event` in docs/openapi.json, by the same names
 pub struct Particulars<'a> {
@@ -212,7 +212,7 @@ pub struct Particulars<'a> {
 }
 
 impl Particulars<'_> {
-    /// The digest of the canonical text; `None`: there is nothing to bind.
+    /// The digest of the canonical text, or `None` if there are no details.
     #[must_use]
     pub fn digest(&self) -> Option<Hash> {
         let texts = [self.actor, self.id, self.stream];

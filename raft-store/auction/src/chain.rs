@@ -1,83 +1,82 @@
-//! The hash chain: what binds each event to all before it.
+//! The hash chain that makes an auction's event log tamper-evident.
 //!
 //! ```text
-//!   h_0 = "0000000000000000" + auction                               (text; only ever the start of h_1's input)
+//!   h_0 = "0000000000000000" + auction                               (text; only used as the prefix of h_1's input)
 //!   h_s = SHA-256( h_{s-1} | seq | ty | idem | bidder | amt | ct | dl )   h as 64 hex digits, decimal integers, "|" between
 //! ```
 //!
-//! What stands where (`""` where a cell is empty):
+//! The fields of each event's canonical line (an empty cell is `""`):
 //!
 //! | ty | idem | bidder | amt | ct | dl |
 //! |---|---|---|---|---|---|
-//! | open | digest of all that is fixed | the seller | | its stamp | `ends_at` after it |
-//! | bid that leads at its own amount | the command's id | who bid | the amount = the visible price | | |
-//! | bid that a hidden maximum answered | id | who bid | `amount/price/leader` | | |
+//! | open | digest of the fixed terms | the seller | | its time | `ends_at` after it |
+//! | bid that leads at its own amount | the command's id | the bidder | the amount = the visible price | | |
+//! | bid outbid by a proxy bid | id | the bidder | `amount/price/leader` | | |
 //! | raise | id | the leader | the visible price (the maximum stays hidden) | | |
-//! | bid or raise with a sealed maximum | id | who bid | `amount/price/leader/seal` | | |
-//! | pause, resume, extend, held, stream | digest of its particulars | | | | |
-//! | close | of a cancel: digest of its particulars | the winner, if sold | the final price, 0 if not sold | | the deadline that it closes |
+//! | bid or raise with a commitment | id | the bidder | `amount/price/leader/seal` | | |
+//! | pause, resume, extend, held, stream | digest of its details | | | | |
+//! | close | if cancelled, digest of its details | the winner, if sold | the final price, 0 if not sold | | the final deadline |
 //!
-//! The digests (64 hex digits) and the texts that they are of stand in `bound`. All but an answered and a sealed bid is
-//! `rushroom-history/1` to the letter, so that a checker that knows only that form verifies the product's own log from
-//! the cells. The longer payload exists because a price or leader that isn't in the line could be altered without
-//! breaking the chain.
+//! `bound` defines the digests (64 hex digits) and their inputs. Except for the two forms of `amt` with slashes, lines
+//! follow `rushroom-history/1` exactly, so a checker for that format can verify a production log. The longer forms are
+//! needed because a price or leader outside the line could be altered without breaking the chain.
 
 use crate::{Event, EventKind, Id, Outcome, bound::Particulars};
 use sha2::{Digest, Sha256};
 
-/// A link of the chain.
+/// A SHA-256 hash.
 pub type Hash = [u8; 32];
 
-/// The hash shown before the first event: nothing.
+/// The all-zero hash reported before the first event.
 #[must_use]
 pub const fn genesis() -> Hash {
     [0; 32]
 }
 
-/// The cells of a line, before they are written out.
+/// The fields of an event's canonical line.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Line<'a> {
     /// The event's number.
     pub seq: u64,
     /// Its type.
     pub ty: &'a str,
-    /// The command's id, or what stands in its place.
+    /// The command's id, or a digest in its place.
     pub idem: Idem<'a>,
     /// Bidder or winner, or empty.
     pub bidder: &'a str,
-    /// The amount, or what stands in its place.
+    /// The amount field.
     pub amt: Amt<'a>,
-    /// Its stamp.
+    /// The event's shard time.
     pub ct: u64,
     /// The deadline.
     pub dl: u64,
 }
 
-/// What stands in the place of the id.
+/// The contents of the `idem` field.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Idem<'a> {
     /// Nothing.
     Empty,
     /// The command's id.
     Id(&'a str),
-    /// The digest of what has no cell of its own.
+    /// The digest of the data that has no field of its own.
     Digest(Hash),
 }
 
-/// What stands in the place of the amount.
+/// The contents of the `amt` field.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Amt<'a> {
     /// Nothing.
     Empty,
     /// An amount.
     Money(u64),
-    /// A bid and the hidden maximum's answer.
+    /// A bid that a proxy bid outbid: (amount, price, leading bidder).
     Answered(u64, u64, &'a str),
-    /// A bid, what became of it, and the seal of the maximum behind it.
+    /// A proxy bid: (amount, price, leading bidder, commitment to the maximum).
     Sealed(u64, u64, &'a str, &'a Hash),
 }
 
-/// The line of an event.
+/// The canonical line of an event.
 #[must_use]
 pub fn line(event: &Event) -> Line<'_> {
     let (bidder, amt) = match &event.kind {
@@ -121,7 +120,7 @@ pub fn line(event: &Event) -> Line<'_> {
     }
 }
 
-/// The digest that an event binds, if it binds one: what is published with it, so that its line can be written from cells.
+/// The digest in the event's `idem` field, if any. It is published so that verifiers can rebuild the line.
 #[must_use]
 pub fn digest(event: &Event) -> Option<Hash> {
     match idem(event) {
@@ -155,7 +154,7 @@ fn text_of(id: &Option<Id>) -> &str {
     id.as_ref().map_or("", Id::as_str)
 }
 
-/// The hash of a line after `previous` (`None`: it is the first).
+/// Hashes a line onto the chain. `previous` is `None` for the first line.
 #[must_use]
 pub fn link(auction: &str, previous: Option<&Hash>, line: &Line<'_>) -> Hash {
     let mut buffer = Buffer::new();
@@ -196,16 +195,16 @@ pub fn link(auction: &str, previous: Option<&Hash>, line: &Line<'_>) -> Hash {
     buffer.done()
 }
 
-/// The hash of an event after `previous`.
+/// Hashes an event onto the chain.
 #[must_use]
 pub fn hash(previous: Option<&Hash>, event: &Event) -> Hash {
     link(event.auction.as_str(), previous, &line(event))
 }
 
-/// Any line of valid ids fits, so that the usual event is hashed in one call and without the heap.
+/// Fits any line with valid ids, so that a typical event is hashed in one call without allocating.
 const BUFFER: usize = 512;
 
-/// Gathers text and hashes it, in as few calls as it can.
+/// A buffered SHA-256 writer for canonical text.
 pub(crate) struct Buffer {
     bytes: [u8; BUFFER],
     len: usize,
@@ -244,7 +243,7 @@ impl Buffer {
         self.text(text);
     }
 
-    /// A hash as 64 hex digits, or nothing.
+    /// Writes a separator, then the hash as 64 hex digits if there is one.
     pub(crate) fn cell_hash(&mut self, hash: Option<&Hash>) {
         self.raw(b"|");
         if let Some(hash) = hash {
@@ -252,7 +251,7 @@ impl Buffer {
         }
     }
 
-    /// Numbers with `between` between them.
+    /// Writes numbers separated by `between`.
     pub(crate) fn numbers(&mut self, between: &str, numbers: impl IntoIterator<Item = u64>) {
         for (place, number) in numbers.into_iter().enumerate() {
             self.text(if place == 0 { "" } else { between });

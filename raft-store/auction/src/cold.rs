@@ -1,22 +1,20 @@
-//! Settled auctions: what nothing can change any more, and what of it need not lie in memory.
+//! Finalized (`Settled`) auctions: closed auctions that can no longer change and can be paged out of memory.
 //!
 //! ```text
-//!   closed, its watermark at the shard's, no refusal remembered, no stream up --settled--> number 0, 1, 2 … of its shard
-//!     in memory:  Arc<Settled>  --page_out, lowest number first-->  Cold {count, sum}: somebody else keeps 0..count
-//!                               <--page_in, for a while (a guest)--
+//!   closed, not lagging, no stored rejection, no stream --finalize--> numbered 0, 1, 2 … within its shard
+//!     in memory:  Arc<Settled>  --page_out, lowest number first-->  Cold {count, sum}: the caller stores 0..count
+//!                               <--page_in, temporarily--
 //! ```
 //!
-//! *That* an auction is settled, and its number, follow from the log: every replica says the same. *Where* it lies is each
-//! replica's own affair, and never shows: neither in a verdict nor in the digest, which is a sum over all auctions. What is paged out is
-//! always the lowest numbers, so one number tells which they are.
+//! The log determines when an auction is finalized and its number, so all replicas agree on both. Whether it is in
+//! memory is local to each replica and affects neither verdicts nor the digest, which is a sum over all auctions. The
+//! cold auctions are always the lowest numbers, so a count identifies them.
 //!
-//! A settled auction answers by itself: an accepted id gets its first verdict, all else is refused without leaving a record,
-//! as it would be refused again. So it never changes, and may be shared and written down once.
+//! A finalized auction returns the original verdict for an accepted id and rejects everything else without a record. It
+//! is therefore immutable, and can be shared and written to disk once.
 //!
-//! Whoever pages out must page in what an entry names before it is applied: an auction that is neither here nor brought is
-//! unknown to `apply`, and would be created again.
-//!
-//! Deliberately absent: disks, and the choice of when to page out.
+//! The caller decides when to page out and does the disk I/O. Before applying an entry it must page in the cold
+//! auctions that the entry refers to. Otherwise `apply` treats them as unknown and could create them again.
 
 use crate::{
     Action, AuctionId, AuctionView, BadParts, Command, Event, Phase, Reason, Shard, Stamp, Verdict,
@@ -29,7 +27,7 @@ use crate::{
 };
 use alloc::{collections::BTreeMap, sync::Arc, vec::Vec};
 
-/// The first rules by which auctions settle.
+/// The rules version that introduced finalization.
 pub(crate) const SINCE: u32 = 2;
 
 /// A sum of digests, modulo 2^256, little-endian.
@@ -37,23 +35,22 @@ pub(crate) const SINCE: u32 = 2;
 pub struct Sum(pub [u8; 32]);
 
 impl Sum {
-    /// Without one that is in it.
+    /// Subtracts a digest that is part of the sum.
     #[must_use]
     pub fn minus(self, digest: &[u8; 32]) -> Sum {
-        // Its complement, and one.
+        // Two's complement negation.
         let mut one = [0; 32];
         one[0] = 1;
         self.plus(&digest.map(|byte| !byte)).plus(&one)
     }
 
-    /// One more in it.
+    /// Adds a digest.
     #[must_use]
     pub fn plus(self, digest: &[u8; 32]) -> Sum {
         let mut sum = self.0;
         let mut carry = 0;
         for (byte, more) in sum.iter_mut().zip(digest) {
             let total = u16::from(*byte) + u16::from(*more) + carry;
-            // The low byte stays, the rest is carried.
             *byte = (total & 0xff) as u8;
             carry = total >> 8;
         }
@@ -61,17 +58,17 @@ impl Sum {
     }
 }
 
-/// The settled auctions that aren't in memory: the numbers below `count`.
+/// The finalized auctions that are paged out: those numbered below `count`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Cold {
-    /// How many.
+    /// The number of cold auctions.
     pub count: u64,
     /// The sum of their digests.
     pub sum: Sum,
 }
 
 impl Cold {
-    /// With the next number, too.
+    /// Adds the next auction, given its digest.
     #[must_use]
     pub fn plus(self, digest: &[u8; 32]) -> Cold {
         Cold {
@@ -81,7 +78,7 @@ impl Cold {
     }
 }
 
-/// One settled auction, whole.
+/// One finalized auction, with its full state.
 #[derive(Debug)]
 pub struct Settled {
     number: u64,
@@ -91,7 +88,7 @@ pub struct Settled {
 
 impl Settled {
     fn new(number: u64, mut auction: Auction) -> Settled {
-        // What only matters while it can still change.
+        // Reset the fields that matter only while the auction can change.
         (auction.watermark, auction.hold_next) = (Stamp(0), 0);
         Settled {
             number,
@@ -100,37 +97,37 @@ impl Settled {
         }
     }
 
-    /// Its number in its shard.
+    /// Its position in the shard's finalization order.
     #[must_use]
     pub fn number(&self) -> u64 {
         self.number
     }
 
-    /// What it adds to the shard's digest.
+    /// Its contribution to the shard's digest.
     #[must_use]
     pub fn digest(&self) -> &[u8; 32] {
         &self.digest
     }
 
-    /// Which auction it is.
+    /// The auction's id.
     #[must_use]
     pub fn id(&self) -> &AuctionId {
         &self.auction.id
     }
 
-    /// As shown.
+    /// The detail view.
     #[must_use]
     pub fn view(&self) -> AuctionView {
         self.auction.whole()
     }
 
-    /// Its whole log.
+    /// All its events.
     #[must_use]
     pub fn events(&self) -> &[Arc<Event>] {
         &self.auction.events
     }
 
-    /// What a command about it is told, if it comes at `at`: for ever the same, but for `at`.
+    /// The verdict for a command that arrives at `at`. Apart from its timestamp it never changes.
     #[must_use]
     pub fn answer(&self, command: &Command, at: Stamp) -> Verdict {
         let auction = &self.auction;
@@ -144,7 +141,7 @@ impl Settled {
         auction.verdict(Err(auction.over(&command.action).unwrap_or(Reason::Closed)), at)
     }
 
-    /// As plain values.
+    /// Its snapshot representation.
     #[must_use]
     pub fn parts(&self) -> AuctionParts {
         let mut parts = self.loose_parts();
@@ -159,10 +156,10 @@ impl Settled {
         }
     }
 
-    /// The settled auction that `parts` describe.
+    /// Restores a finalized auction from its snapshot representation.
     ///
     /// # Errors
-    /// When parts contradict each other, or something could still change it.
+    /// If `parts` is inconsistent or describes an auction that could still change.
     pub fn from_parts(parts: AuctionParts) -> Result<Settled, BadParts> {
         let number = parts.settled.ok_or(BadParts("it isn't settled"))?;
         let auction = auction_of(parts)?;
@@ -174,14 +171,14 @@ impl Settled {
 }
 
 impl Auction {
-    /// Nothing can change it any more.
+    /// Whether the auction can no longer change.
     fn is_settled(&self) -> bool {
         let over = matches!(self.phase, Phase::Closed(_)) && !self.lagging;
         over && self.stream.is_none() && !self.once.has_refusals()
     }
 
-    /// What a closed auction answers to all that can't be accepted any more, whoever asks and whatever comes: by rules that
-    /// let auctions settle, it leaves no record. Only the goodbye of a stream that is up is still taken.
+    /// The permanent rejection that a closed auction gives to `action`, for any actor. From rules version 2 it leaves
+    /// no idempotency record. Only `StreamDown` for the current stream is still accepted.
     pub(crate) fn over(&self, action: &Action) -> Option<Reason> {
         if !matches!(self.phase, Phase::Closed(_)) {
             return None;
@@ -195,21 +192,21 @@ impl Auction {
     }
 }
 
-/// The settled auctions of a shard.
+/// The index of a shard's finalized auctions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Shelf {
-    /// The number of the next one.
+    /// The number for the next finalized auction.
     next: u64,
     pub(crate) cold: Cold,
-    /// The sum of all digests, cold ones and those in memory.
+    /// The sum of all their digests, whether cold or in memory.
     sum: Sum,
-    /// In memory: all from `cold.count` on, and guests below it.
+    /// Those in memory: every number from `cold.count` up, plus cold ones that are temporarily paged in.
     here: BTreeMap<u64, Arc<Settled>>,
     index: Table<u64>,
 }
 
 impl Shelf {
-    /// How many have settled.
+    /// The number of finalized auctions, including cold ones.
     pub(crate) fn len(&self) -> u64 {
         self.next
     }
@@ -226,7 +223,7 @@ impl Shelf {
         self.here.get(self.index.get(hash_one(id.as_str()), is)?)
     }
 
-    /// Those that must be in memory: all that aren't cold, by number.
+    /// The finalized auctions that are not cold, by number.
     pub(crate) fn warm(&self) -> impl Iterator<Item = &Arc<Settled>> {
         self.here.range(self.cold.count..).map(|(_, settled)| settled)
     }
@@ -250,7 +247,7 @@ impl Shelf {
         self.put(Arc::new(settled));
     }
 
-    /// A shelf of which only the cold ones are known so far.
+    /// An index that contains only the cold auctions so far.
     pub(crate) fn of(cold: Cold) -> Shelf {
         Shelf {
             next: cold.count,
@@ -260,7 +257,7 @@ impl Shelf {
         }
     }
 
-    /// Takes the next one in, as it was.
+    /// Adds the next finalized auction from a snapshot.
     pub(crate) fn restore(&mut self, settled: Settled) -> Result<(), BadParts> {
         if settled.number != self.next {
             return Err(BadParts("settled auctions with a gap"));
@@ -273,7 +270,7 @@ impl Shelf {
 }
 
 impl Shard {
-    /// Settles what nothing can change any more, of the slots that an entry touched, in order of id.
+    /// Finalizes the candidates that can no longer change, in id order.
     pub(crate) fn settle(&mut self) {
         if self.ripe.is_empty() {
             return;
@@ -294,37 +291,39 @@ impl Shard {
         }
     }
 
-    /// Which settled auctions aren't in memory.
+    /// The count and digest sum of the paged-out auctions.
     #[must_use]
     pub fn cold(&self) -> Cold {
         self.shelf.cold
     }
 
-    /// How many auctions have settled, wherever they lie.
+    /// The number of finalized auctions, including cold ones.
     #[must_use]
     pub fn settled_count(&self) -> u64 {
         self.shelf.len()
     }
 
-    /// The settled auctions that aren't cold, by number.
+    /// The finalized auctions that are not cold, by number.
     pub fn warm(&self) -> impl Iterator<Item = &Arc<Settled>> {
         self.shelf.warm()
     }
 
-    /// A settled auction as shown; `None` also for a cold one.
+    /// The view of a finalized auction, if it is in memory.
     #[must_use]
     pub fn past(&self, auction: &AuctionId) -> Option<AuctionView> {
         self.shelf.get(auction).map(|settled| settled.view())
     }
 
-    /// Whether `auction` is known here without paging in.
+    /// Whether `auction` is in memory.
     #[must_use]
     pub fn is_here(&self, auction: &AuctionId) -> bool {
         self.slot(auction).is_some() || self.shelf.get(auction).is_some()
     }
 
-    /// Drops a settled auction from memory: somebody keeps it. Only the lowest number that isn't cold goes: any other call has no
-    /// effect, and gives `None`. What it gives back is better dropped where nobody waits.
+    /// Evicts a finalized auction that the caller has stored elsewhere.
+    ///
+    /// `number` must be the lowest that is not cold. Otherwise the call does nothing and returns `None`. Drop the
+    /// returned value outside the latency-sensitive path.
     pub fn page_out(&mut self, number: u64) -> Option<Arc<Settled>> {
         if number != self.shelf.cold.count {
             return None;
@@ -334,14 +333,14 @@ impl Shard {
         Some(settled)
     }
 
-    /// Brings a cold auction back as a guest, until `send_away`. One that isn't cold has no effect: it is here.
+    /// Pages in a cold auction until `send_away` evicts it. Does nothing if it is not cold or is already in memory.
     pub fn page_in(&mut self, settled: Arc<Settled>) {
         if settled.number < self.shelf.cold.count && !self.is_here(settled.id()) {
             self.shelf.put(settled);
         }
     }
 
-    /// The guest of this number goes again.
+    /// Evicts a cold auction that `page_in` loaded.
     pub fn send_away(&mut self, number: u64) -> Option<Arc<Settled>> {
         let guest = number < self.shelf.cold.count;
         guest.then(|| self.shelf.take(number)).flatten()

@@ -1,25 +1,25 @@
-//! What a shard can be told: commands, and the entries that carry them through the log.
+//! The state machine's input: commands, and the log entries that carry them.
 
 use crate::{AuctionId, Id, Money, Office, Stamp, Standing, terms::Definition};
 use alloc::{boxed::Box, string::String, vec::Vec};
 
-/// One wish of one actor about one auction.
+/// One actor's request to change one auction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Command {
-    /// The auction it is about; names the shard and the lane.
+    /// The target auction. It selects the shard and the leader's command queue.
     pub auction: AuctionId,
-    /// Who asks, with the rights that their token proved at the edge.
+    /// The sender, with the rights that the edge verified from their token.
     pub actor: Actor,
-    /// The sender's id of this command: the same id gets the first verdict again. `None`: the leader's own commands.
+    /// The idempotency key: a retry with the same id gets the original verdict. `None` for the leader's own commands.
     pub id: Option<Id>,
-    /// A reading of the shard's clock no later than the moment at which this id was first sent, the same each time it is
-    /// sent. `None`: unknown, judged as new. Who forgot a refusal knows by it that there may have been one (`once`).
+    /// A shard time no later than the first attempt with this id, unchanged on retries. It tells the shard that it may
+    /// already have dropped a rejection of this id (`once`). `None`: unknown, so the command is treated as new.
     pub first_sent: Option<Stamp>,
-    /// What is wanted.
+    /// The requested operation.
     pub action: Action,
 }
 
-/// The key under which a verdict is remembered: (auction, actor, id).
+/// The full idempotency key under which a verdict is stored.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Key {
     /// The auction.
@@ -30,12 +30,12 @@ pub struct Key {
     pub id: Id,
 }
 
-/// Who acts, and as what.
+/// An authenticated user and their rights.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Actor {
-    /// The person (or `system` for a leader's own commands).
+    /// The user id, or `system` for the leader's own commands.
     pub id: Id,
-    /// What their token grants.
+    /// The rights that their token grants.
     pub rights: Rights,
 }
 
@@ -44,7 +44,7 @@ pub struct Actor {
 pub struct Rights(pub u16);
 
 impl Rights {
-    /// Signed in by a provider (not a guest).
+    /// Signed in through an identity provider (not a guest).
     pub const MEMBER: Rights = Rights(1);
     /// May bid.
     pub const BIDDER: Rights = Rights(1 << 1);
@@ -56,7 +56,7 @@ impl Rights {
     pub const OPERATOR: Rights = Rights(1 << 4);
     /// The cluster itself.
     pub const SYSTEM: Rights = Rights(1 << 5);
-    /// May look at the cluster as operators do, and change nothing.
+    /// Has read-only access to the operator views.
     pub const AUDITOR: Rights = Rights(1 << 6);
 
     /// Whether all of `other` is in `self`.
@@ -65,33 +65,33 @@ impl Rights {
         self.0 & other.0 == other.0
     }
 
-    /// Both sets together.
+    /// The union of both sets.
     #[must_use]
     pub const fn and(self, other: Rights) -> Rights {
         Rights(self.0 | other.0)
     }
 }
 
-/// What can be asked of an auction.
+/// An operation on an auction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Action {
-    /// A new draft. Validated; refused if the id is taken.
+    /// Creates a draft. Rejected if the definition is invalid or the id is taken.
     Create(Box<Definition>),
-    /// Another definition, if `version` is the newest and it isn't live yet.
+    /// Replaces the definition, if `version` is current and the auction is not live yet.
     Edit {
         /// The definition version that the editor saw.
         version: u32,
-        /// What it shall be.
+        /// The new definition.
         definition: Box<Definition>,
     },
-    /// To start by itself at a wall time (unix ms).
+    /// Schedules an automatic start at a wall-clock time.
     Schedule {
         /// Unix milliseconds.
         start_wall_ms: u64,
     },
-    /// Go live now. From the leader with the schedule's version; from the seller with `None`.
+    /// Goes live now. The Raft leader sends it with the schedule's version, the seller with `None`.
     Start {
-        /// The schedule version that came due, or `None` for 'now'.
+        /// The schedule version that came due, or `None` for a manual start.
         schedule_version: Option<u32>,
     },
     /// A bid of exactly this amount.
@@ -99,60 +99,60 @@ pub enum Action {
         /// Minor units.
         amount: Money,
     },
-    /// A maximum up to which the shard bids for the actor.
+    /// A proxy bid: the shard bids for the actor up to a hidden maximum.
     MaxBid {
         /// Minor units; hidden.
         maximum: Money,
-        /// 32 random bytes of the edge's, with which the maximum is sealed in the log. Without any its seal could be guessed.
+        /// Random salt from the edge for the commitment to the maximum. Without it the maximum could be brute-forced.
         salt: [u8; 32],
     },
-    /// Stop the countdown, for a time (>= 1 s) or until resumed.
+    /// Stops the countdown for a set time (>= 1 s) or until resumed.
     Pause {
         /// Milliseconds, or `None` until `Resume`.
         for_ms: Option<u64>,
     },
-    /// End a pause.
+    /// Ends a pause.
     Resume,
-    /// Give more time.
+    /// Extends the deadline.
     Extend {
         /// Milliseconds, 1..=86,400,000.
         ms: u64,
     },
-    /// Call it off. Final.
+    /// Cancels the auction. This cannot be undone.
     Cancel {
         /// Shown to bidders.
         reason: String,
     },
-    /// The seller's stream came up, or moved.
+    /// The seller's stream started, or moved to another node.
     StreamUp {
-        /// The node that takes it in.
+        /// The node that ingests the stream.
         node: u64,
         /// The stream's id: a new one for each publication.
         stream: Id,
     },
-    /// The seller's stream is gone.
+    /// The seller's stream ended.
     StreamDown {
-        /// The stream that ended (an older one's end changes nothing).
+        /// The stream that ended. Has no effect unless it is the current stream.
         stream: Id,
     },
-    /// To be let in as a bidder.
+    /// Requests approval to bid.
     AskIn,
-    /// Says who may bid and who may not.
+    /// Approves or bans a bidder.
     Stand {
-        /// Of whom.
+        /// The bidder.
         who: Id,
-        /// `None`: nothing any more.
+        /// The new status. `None` clears it.
         standing: Option<Standing>,
     },
-    /// Forgets a draft: only its id stays.
+    /// Deletes a draft, leaving a tombstone that keeps its id taken.
     Delete {
-        /// The definition version that the sender saw; `None`: whichever it is.
+        /// The definition version that the sender saw. `None` skips the check.
         version: Option<u32>,
     },
 }
 
 impl Action {
-    /// The first rules that know of it, and of all that it says.
+    /// The lowest rules version that supports this action and its arguments.
     #[must_use]
     pub fn since(&self) -> u32 {
         match self {
@@ -163,48 +163,48 @@ impl Action {
     }
 }
 
-/// A command and when it reached the leader that judges it.
+/// A command with the time at which it reached the shard's leader.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Stamped {
-    /// The stamp of arrival.
+    /// The arrival time, at which the command executes.
     pub arrived: Stamp,
-    /// What arrived.
+    /// The command.
     pub command: Command,
 }
 
-/// Real time that did not count: the clock stood at `stamp` for `lost_ms`.
+/// A clock stall: the shard's clock stayed at `stamp` for `lost_ms` of real time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Hold {
-    /// Where the clock stood.
+    /// The shard time at which the clock stalled.
     pub stamp: Stamp,
-    /// How much real time was lost.
+    /// The real time that was not counted.
     pub lost_ms: u64,
 }
 
-/// What the leader took for wall time, and how sure that was: more than half of the nodes' clocks lay within `error_ms`.
+/// The leader's estimate of wall time. A majority of the nodes' clocks were within `error_ms` of it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Wall {
     /// Unix milliseconds.
     pub ms: u64,
-    /// Milliseconds, to either side.
+    /// The error bound, in either direction.
     pub error_ms: u64,
 }
 
-/// One log entry of a shard. `n == 0` is the marker that opens an office; 1, 2, 3 … follow.
+/// One log entry of a shard. Entry 0 is the marker that opens a leader epoch, and entries 1, 2, 3 … follow.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Entry {
-    /// Whose stamps these are.
+    /// The leader epoch that proposed the entry.
     pub office: Office,
-    /// The entry's number within its office.
+    /// The entry's sequence number within its epoch.
     pub n: u64,
-    /// The leader's reading when it packed the entry; every `arrived` is at most this.
+    /// The shard time at which the leader built the entry. No command's `arrived` is later.
     pub at: Stamp,
-    /// Auctions with a backlog: the oldest stamp that still waits in their lane.
+    /// Auctions with a backlog, each with the arrival time of its oldest queued command.
     pub behind: Vec<(AuctionId, Stamp)>,
-    /// Holds to declare.
+    /// New clock stalls.
     pub holds: Vec<Hold>,
-    /// The commands, within an auction in stamp order.
+    /// The commands. Those of one auction are in arrival order.
     pub commands: Vec<Stamped>,
-    /// Declared where the entry starts or cancels an auction; for whoever asks later when that was. It decides nothing.
+    /// Wall time, set on entries that start or cancel an auction. It is informational and affects no rule.
     pub wall: Option<Wall>,
 }

@@ -1,4 +1,4 @@
-//! How a bid moves the end: the rush cut, then the soft close on its result.
+//! How a bid moves the deadline: the rush cut, then the soft close (anti-sniping extension) on its result.
 //!
 //! ```text
 //!   left  = ends_at - arrived
@@ -8,26 +8,26 @@
 //!   ends_at' = arrived + left'
 //! ```
 //!
-//! `price` is the *visible* one before and after: raising one's own hidden maximum cuts nothing. Multiplied before
-//! divided, in `u128`: 10^15 of money times 10^9 ppm needs 80 bits, so nothing here can wrap. A rule with neither part
-//! (sudden death) leaves the end where it is.
+//! `price` and `price'` are the visible prices before and after the bid, so raising one's own hidden maximum cuts
+//! nothing. The code multiplies before dividing, in `u128`: 10^15 minor units times 10^9 ppm needs 80 bits and cannot
+//! wrap. With neither rule (sudden death) the deadline does not move.
 
 use crate::{Money, Stamp, TimeRule};
 
-/// Where a bid moved the end.
+/// The deadline change caused by a bid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Moved {
-    /// The new end.
+    /// The new deadline.
     pub ends_at: Stamp,
-    /// What the rush took, ms.
+    /// Time that the rush cut.
     pub cut_ms: u64,
-    /// What the soft close gave, ms.
+    /// Time that the soft close added.
     pub extended_ms: u64,
     /// Whether an extension was used up.
     pub extended: bool,
 }
 
-/// The end after a bid at `arrived` that made `price` into `price_after`, with `extensions` of the soft close used.
+/// The deadline after a bid at `arrived` raised `price` to `price_after`, with `extensions` soft closes already used.
 #[must_use]
 pub fn move_end(
     rule: &TimeRule,
@@ -43,7 +43,7 @@ pub fn move_end(
         let raise = u128::from(price_after.saturating_sub(price));
         let per = u128::from(rush.cut_per_raise_ppm) * raise / u128::from(price.max(1));
         let cut_ppm = per.min(u128::from(rush.cut_ppm_max));
-        // At most `whole`, so it fits again.
+        // At most `whole`, so the cast is lossless.
         let cut = (u128::from(whole) * cut_ppm / 1_000_000).min(u128::from(whole)) as u64;
         left = (whole - cut).max(whole.min(rush.floor_ms));
     }
@@ -110,9 +110,9 @@ mod tests {
         let fixed = TimeRule::default();
         // rule, extensions used, left, price, price after -> (left after, cut, extended)
         check(fixed, 0, 60_000, 100, 200, (60_000, 0, 0));
-        check(rush, 0, 60_000, 100, 100, (60_000, 0, 0)); // nothing visible changed
+        check(rush, 0, 60_000, 100, 100, (60_000, 0, 0)); // the visible price is unchanged
         check(rush, 0, 60_000, 100, 101, (58_800, 1_200, 0)); // 1 % cuts 2 %
-        check(rush, 0, 60_000, 100, 125, (30_000, 30_000, 0)); // 25 % cuts the most, 50 %
+        check(rush, 0, 60_000, 100, 125, (30_000, 30_000, 0)); // 25 % reaches the cap of 50 %
         check(rush, 0, 60_000, 100, 100_000, (30_000, 30_000, 0));
         check(rush, 0, 12_000, 100, 200, (10_000, 2_000, 0)); // the floor
         check(rush, 0, 10_000, 100, 200, (10_000, 0, 0));
@@ -136,7 +136,7 @@ mod tests {
             MONEY_MAX,
             (9_223_372_036_854_775_308, 9_223_372_036_854_775_307, 0),
         );
-        check(soft, 0, 15_000, 1, 2, (15_000, 0, 0)); // the window is open at its far end
+        check(soft, 0, 15_000, 1, 2, (15_000, 0, 0)); // the window excludes its start
         check(soft, 0, 14_999, 1, 2, (20_000, 0, 5_001));
         check(soft, 1, 1, 1, 2, (20_000, 0, 19_999));
         check(soft, 2, 1, 1, 2, (1, 0, 0)); // used up
@@ -145,8 +145,7 @@ mod tests {
     }
 
     proptest::proptest! {
-        /// What a rush may do at all, for any numbers: never past the end, never below the floor, never more than the most,
-        /// and a higher raise never cuts less.
+        /// A rush never extends the deadline, cuts below the floor or exceeds its cap. A higher raise never cuts less.
         #[test]
         fn a_rush_stays_within_its_bounds(
             (max, per, floor) in (0u64..=900_000, 0u64..=1_000_000_000, 3_000u64..=86_400_000),
@@ -165,7 +164,7 @@ mod tests {
             proptest::prop_assert!(higher.ends_at <= moved.ends_at);
         }
 
-        /// With a soft close no bid leaves less than it did before, unless the rush took it above the window.
+        /// A soft close resets the remaining time exactly when the rush leaves it in the window, if extensions remain.
         #[test]
         fn a_soft_close_only_gives(left in 1u64..100_000, used in 0u32..5, price in 1u64..10_000, raise in 0u64..10_000) {
             let rush = move_end(&TimeRule { rush: Some(RUSH), soft_close: None }, used, Stamp(left), Stamp(0), price, price + raise);

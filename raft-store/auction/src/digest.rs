@@ -1,11 +1,11 @@
-//! The digest: one hash of a shard's whole state, for comparing replicas.
+//! The state digest: one hash of a whole shard, for detecting divergence between replicas.
 //!
-//! Each auction gives its newest chain hash (which stands for its whole log), its scalars, the hash of its definition and
-//! the sum over its remembered ids, so a digest costs a few hundred bytes an auction, however long its history. Every
-//! scalar that `apply` reads is in it: a divergence shows at the next comparison, not when it first bites.
+//! Each auction contributes its latest chain hash (which covers its log), its scalar fields, its definition hash and
+//! its idempotency table's checksum: a few hundred bytes, however long its history. Every scalar that `apply` reads is
+//! included, so the next comparison finds a divergence even before it has any effect.
 //!
-//! By rules that let auctions settle, it is over the *sum* of the auctions' digests: what a settled one adds is known once and for
-//! all, wherever it lies, and slots don't show. So a digest costs what is still going on, not what ever was.
+//! From rules version 2, the digest covers the sum of the auctions' digests. The sum is independent of slot order, and
+//! a finalized auction's term is computed once, so the cost depends only on the auctions that can still change.
 
 use crate::{
     Id, Phase, Shard,
@@ -15,7 +15,7 @@ use crate::{
 };
 use sha2::{Digest, Sha256};
 
-/// Feeds values to the hash without ambiguity: fixed widths, lengths before texts, a tag before what may be absent.
+/// Encodes values unambiguously for hashing: fixed-width numbers, length-prefixed strings and tagged options.
 struct Sink(Sha256);
 
 impl Sink {
@@ -61,18 +61,18 @@ impl Sink {
         for stamp in stamps {
             self.maybe(stamp.map(|stamp| stamp.0));
         }
-        // Of what was called off before, it is shown and nothing hangs on it: replicas of older builds forget it.
+        // A closed auction keeps its start time only for display, and older builds drop it.
         self.maybe(a.start_wall_ms.filter(|_| !matches!(a.phase, Phase::Closed(_))));
         self.maybe(a.stream.as_ref().map(|stream| stream.0));
         self.0.update(a.hash());
-        // Only what differs from the first rules: replicas of a build before there were others have the same digest.
+        // Newer fields are hashed only when set, so that builds that lack them compute the same digest.
         if a.rules > 1 {
             self.word(u64::from(a.rules));
         }
         if a.frozen {
             self.word(1);
         }
-        // The maxima are in the chain already, by their seals.
+        // The chain hash already covers the proxy bids through their commitments.
         if let Some(bidders) = a.bidders.digest() {
             self.word(bidders);
         }
@@ -80,7 +80,7 @@ impl Sink {
 }
 
 impl Auction {
-    /// What the auction adds to the shard's digest. `hold`: which hold it takes next, where that matters.
+    /// The auction's contribution to the shard's digest. `hold` is its clock stall cursor, if that can affect it.
     pub(crate) fn digest(&self, hold: Option<u64>) -> [u8; 32] {
         let mut sink = Sink(Sha256::new());
         sink.auction(self);
@@ -134,11 +134,11 @@ impl Shard {
         sink.word(self.holds.first);
     }
 
-    /// Every auction, in order of creation.
+    /// Hashes every auction in creation order (rules version 1).
     fn each(&self, sink: &mut Sink) {
         for auction in &self.auctions {
             sink.auction(auction);
-            // Only where a hold waits can it matter which ones an auction has taken.
+            // The stall cursor matters only while a stall is pending.
             sink.word(if self.holds.list.is_empty() {
                 0
             } else {

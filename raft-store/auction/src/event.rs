@@ -1,4 +1,4 @@
-//! What became so. An auction's events are its log: numbered 1, 2, 3 …, each bound to the one before by a hash.
+//! Auction events. Each auction's events form a hash-chained log, numbered from 1.
 
 use crate::{AuctionId, Id, Money, Stamp, bound::Opening, chain::Hash};
 use alloc::boxed::Box;
@@ -10,78 +10,78 @@ pub struct Event {
     pub auction: AuctionId,
     /// The auction's version: 1, 2, 3 …; also its offset in the feed.
     pub seq: u64,
-    /// When: a command's `arrived`, a timer's due stamp, a hold's stamp. Never falls within an auction.
+    /// The shard time: a command's arrival, a timer's due time or a stall's time. Never decreases within an auction.
     pub ct: Stamp,
-    /// The deadline after it (a close carries the one that it closes); while paused, the deadline it had.
+    /// The deadline after this event. A close carries the final deadline, and a pause leaves it unchanged.
     pub ends_at: Stamp,
-    /// Whose command (bids, pauses …); `None` for timers.
+    /// The sender of the command that caused the event. `None` for timers.
     pub actor: Option<Id>,
     /// That command's id.
     pub id: Option<Id>,
-    /// The visible price after it.
+    /// The visible price after this event.
     pub price: Money,
-    /// Who leads after it.
+    /// The leading bidder after this event.
     pub leader: Option<Id>,
     /// What happened.
     pub kind: EventKind,
-    /// Wall time, unix ms, of a start and of a cancel: for lists, and whoever reads them. No digest has it, and it decides nothing. `None`: of
-    /// other events, and where a leader didn't say.
+    /// Unix time of a start or cancellation, for display. It is not hashed and affects no rule. `None` for other
+    /// events, or if the log entry had no wall time.
     pub at_ms: Option<u64>,
     /// The hash chain: SHA-256 over the previous hash and this event's canonical line.
     pub hash: [u8; 32],
 }
 
-/// The kinds of event; `EventKind::ty` is the word on the wire and in the chain.
+/// The kinds of event. `EventKind::ty` gives the name used in the API and the hash chain.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum EventKind {
-    /// Went live: from here on the definition is fixed.
+    /// The auction went live. Its definition is now fixed.
     Open(Box<Opening>),
-    /// A bid was accepted. `amount` is what was asked; the visible price is `Event::price`.
+    /// A bid was accepted. The resulting visible price is `Event::price`.
     Bid {
-        /// What the bidder named (for a maximum: the visible price that it made).
+        /// The amount bid. For a proxy bid, the resulting visible price.
         amount: Money,
-        /// Time cut from what was left, ms (0 if none).
+        /// Time that the rush cut (0 if none).
         cut_ms: u64,
-        /// Time given by a soft close, ms (0 if none).
+        /// Time that a soft close added (0 if none).
         extended_ms: u64,
-        /// Of the hidden maximum that it is part of.
+        /// For a proxy bid, the commitment to its hidden maximum.
         seal: Option<Box<Hash>>,
     },
-    /// A hidden maximum was raised by the leader; nothing visible changed, unless it covers the reserve by now.
+    /// The leading bidder raised their hidden maximum. The price changes only if the maximum now covers the reserve.
     Raise {
-        /// Of the new maximum.
+        /// The commitment to the new maximum.
         seal: Option<Box<Hash>>,
     },
     /// The countdown stopped.
     Pause {
-        /// Time left, ms.
+        /// The remaining time.
         left_ms: u64,
-        /// When it resumes by itself.
+        /// When a timed pause ends.
         until: Option<Stamp>,
     },
-    /// The countdown goes on.
+    /// The countdown resumed.
     Resume {
-        /// How long it was paused, ms; the deadline rose by as much.
+        /// Length of the pause in ms. The deadline moved by the same amount.
         dms: u64,
     },
-    /// An operator or the seller gave time.
+    /// An operator or the seller extended the deadline.
     Extend {
-        /// Milliseconds; the deadline rose by as much.
+        /// Milliseconds added to the deadline.
         dms: u64,
     },
-    /// The clock stood: real time that did not count.
+    /// The shard's clock stalled, so some real time was not counted.
     Held {
         /// Milliseconds.
         dms: u64,
     },
-    /// Over. The winner is `Event::leader` if sold.
+    /// The auction closed. If it sold, the winner is `Event::leader`.
     Close {
         /// How it ended.
         outcome: Outcome,
     },
-    /// The seller's stream came up, moved (again up, another node) or went.
+    /// The seller's stream started, moved to another node, or ended.
     Stream {
-        /// The node that takes it in; `None`: gone.
+        /// The node that ingests the stream. `None`: the stream ended.
         node: Option<u64>,
         /// The stream.
         stream: Id,
@@ -89,7 +89,7 @@ pub enum EventKind {
 }
 
 impl EventKind {
-    /// The word for it on the wire, in histories and in the hash chain.
+    /// The event type's name in the API, in histories and in the hash chain.
     #[must_use]
     pub fn ty(&self) -> &'static str {
         match self {
@@ -109,16 +109,16 @@ impl EventKind {
 /// How an auction ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Outcome {
-    /// To the leader at the price.
+    /// Sold to the leading bidder at the visible price.
     Sold,
     /// No bid, or below the reserve.
     Unsold,
-    /// Called off.
+    /// Cancelled by the seller or an operator.
     Cancelled,
 }
 
 impl Outcome {
-    /// The word for it on the wire.
+    /// The outcome's name in the API.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -128,7 +128,7 @@ impl Outcome {
         }
     }
 
-    /// The outcome of a word.
+    /// The inverse of `word`.
     #[must_use]
     pub fn from_word(word: &str) -> Option<Outcome> {
         [Outcome::Sold, Outcome::Unsold, Outcome::Cancelled]

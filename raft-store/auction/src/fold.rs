@@ -1,15 +1,15 @@
-//! A small stable hash for what needs no cryptography: bodies of commands, fingerprints of tables.
+//! A stable non-cryptographic hash for command bodies and table checksums.
 //!
-//! Eight bytes a step, multiply and rotate, murmur's finish; little-endian; the length goes in, so that neighbours can't
-//! trade bytes. It lies in logs (`BodyHash`), so it must never change: golden vectors are below. Whoever finds two
-//! bodies of one hash can only confuse the own command ids with each other.
+//! Each step mixes in eight little-endian bytes by rotating and multiplying, and the finalizer is Murmur3's. Byte
+//! strings are length-prefixed to keep field boundaries unambiguous. The values are persisted (`BodyHash`), so the
+//! function must never change (see the golden vectors below). A collision can only confuse the sender's own commands.
 
 use crate::bidders::Standing;
 use crate::command::Action;
 use crate::shard::BodyHash;
 use crate::terms::{Definition, SINCE};
 
-/// A hash being made.
+/// The hasher's state.
 #[derive(Clone, Copy)]
 pub(crate) struct Fold(u64);
 
@@ -47,7 +47,7 @@ impl Fold {
     }
 }
 
-/// The stable hash of an action: what a command's id is bound to.
+/// The stable hash of an action, stored with its command id to detect reuse with a different body.
 #[must_use]
 pub fn body_hash(action: &Action) -> BodyHash {
     let fold = Fold::new(action.verb() as u64);
@@ -57,7 +57,7 @@ pub fn body_hash(action: &Action) -> BodyHash {
         Action::Schedule { start_wall_ms } => fold.word(*start_wall_ms),
         Action::Start { schedule_version } => fold.maybe(schedule_version.map(u64::from)),
         Action::Bid { amount } => fold.word(*amount),
-        // Not the salt: each sending of one request throws it anew.
+        // The salt is excluded because each retry generates a new one.
         Action::MaxBid { maximum, .. } => fold.word(*maximum),
         Action::Pause { for_ms } => fold.maybe(*for_ms),
         Action::Resume => fold,
@@ -80,8 +80,8 @@ pub fn body_hash(action: &Action) -> BodyHash {
     .done()
 }
 
-/// The stable hash of a definition, reserve and all. The reserve's salt is left out: each sending of one request throws
-/// it anew, and all of them are the same command. The state's digest takes it in by itself.
+/// The stable hash of a definition, including the reserve amount. The reserve's salt is excluded because each retry of
+/// the same command generates a new one. The state digest covers the salt separately.
 pub(crate) fn definition_hash(definition: &Definition) -> u64 {
     let terms = &definition.terms;
     let mut fold = Fold::new(0xde)
@@ -116,7 +116,7 @@ pub(crate) fn definition_hash(definition: &Definition) -> u64 {
     fold = fold
         .word(u64::from(terms.guests))
         .word(u64::from(terms.pause_without_stream));
-    // Only where there is any, so that what was hashed before there could be keeps its hash.
+    // Newer fields are hashed only when set, so that definitions without them keep their stored hash.
     if terms.since() >= SINCE {
         fold = fold.maybe(terms.buy_now).word(u64::from(terms.approval));
     }

@@ -1,17 +1,15 @@
-//! Goods: an item's pictures and films, and the work that makes them fit to be shown.
+//! Item media: an auction's images and videos, and a replicated job queue with leases for processing them.
 //!
 //! ```text
-//!   Add --> working, at the node that took the file in --Ready--> ready
-//!              |-- Fail, PutOff, or no word of it in time --> waiting --Take--> working, there or elsewhere
-//!              |-- Fail for good --> refused
-//!              '-- too often ------> given up --Again, by an operator--> waiting, as if it were new
-//!   any of them --Drop--> gone --Fail for good, by who has deleted its files--> forgotten
+//!   Add --> working, on the node that received the upload --Ready--> ready
+//!              |-- Fail, PutOff, or the lease expires --> waiting --Take--> working, on any node
+//!              |-- permanent Fail --> refused
+//!              '-- too many attempts --> given up --Again, by an operator--> waiting, with attempts reset
+//!   any stage --Drop--> gone --permanent Fail, by the node that deleted its files--> removed
 //! ```
 //!
-//! The files themselves lie elsewhere; this says which there are, in what order they are shown, and who is at work on what, so that a node
-//! that dies takes no film with it. What a worker says of a file (its sizes, say) is kept as it was said.
-//!
-//! Deliberately absent: files and how they are made (`goods`, the crate).
+//! This module records which files exist, their display order and who holds each job, so that another node can take
+//! over from a dead one. Workers' file descriptions are stored verbatim. The `goods` crate handles the files.
 
 use crate::{
     Actor, AuctionId, Id, Reason, Rights,
@@ -20,40 +18,40 @@ use crate::{
 use alloc::{borrow::ToOwned, string::String, sync::Arc, vec::Vec};
 use core::cmp::Ordering;
 
-/// Pictures and films of one item.
+/// Maximum number of images and videos per item.
 pub const GOODS_MAX: usize = 24;
-/// How often one is tried, before it is given up: with the pauses between them that takes a minute, which outlasts a restart or an election.
+/// Attempts before a job is given up. With backoff they span a minute, which outlasts a restart or an election.
 pub const TRIES_MAX: u32 = 5;
-/// Half the pause after the first try that failed, ms; each next one is twice as long.
+/// Base of the exponential backoff. The first retry waits twice this long.
 pub const PAUSE_MS: u64 = 2_000;
-/// For how long an operator may have tried anew what was given up, ms: thirty days.
+/// How long an operator can retry a job that was given up: thirty days.
 pub const GIVEN_UP_MS: u64 = 2_592_000_000;
-/// Why one was given up whose workers all fell silent.
+/// The error recorded when a job is given up because its last lease expired.
 const SILENT: &str = "silent";
-/// Longest a worker may be silent, ms.
+/// Maximum length of a worker's lease.
 pub const SILENCE_MAX_MS: u64 = 600_000;
-/// Longest name of a file, and longest word of a worker, bytes.
+/// Maximum length of a file name or a worker's error message, in bytes.
 pub const NAME_MAX: usize = 200;
-/// Longest that a worker says of a file.
+/// Maximum length of a worker's description of a file, in bytes.
 pub const SAID_MAX: usize = 4_096;
-/// From so many on, those of auctions that are over are forgotten: they are written down beside the files.
+/// At this many galleries, those of closed auctions are dropped. A copy is stored next to the files.
 pub const GALLERIES_MAX: usize = 2_000;
 
-/// What it is.
+/// The media type.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Kind {
-    /// A picture.
+    /// An image.
     Picture = 1,
-    /// A film.
+    /// A video.
     Film,
 }
 
 impl Kind {
-    /// All of them.
+    /// Every media type.
     pub const ALL: [Kind; 2] = [Kind::Picture, Kind::Film];
 
-    /// The word for it on the wire.
+    /// The type's name in the API.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -63,26 +61,26 @@ impl Kind {
     }
 }
 
-/// How far it is.
+/// The processing status.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Stage {
-    /// A node is at work on it.
+    /// A node is processing it.
     Working = 1,
-    /// Somebody should take it on.
+    /// Waiting for a worker.
     Waiting,
-    /// It can be shown.
+    /// Processed and ready to display.
     Ready,
-    /// It can't, and never will.
+    /// Failed permanently.
     Refused,
-    /// Nobody wants it any more; its files may still be there. Nobody is shown it.
+    /// Deleted and hidden. Its files may still need to be removed.
     Gone,
-    /// It was tried too often. The file may be good: an operator has it tried anew.
+    /// Out of attempts. The file may be valid, so an operator can retry it.
     GivenUp,
 }
 
 impl Stage {
-    /// All of them.
+    /// Every status.
     pub const ALL: [Stage; 6] = [
         Stage::Working,
         Stage::Waiting,
@@ -92,10 +90,10 @@ impl Stage {
         Stage::GivenUp,
     ];
 
-    /// Those in which something is still to be done for a seller.
+    /// The statuses of unfinished jobs.
     pub const UNDONE: [Stage; 3] = [Stage::Working, Stage::Waiting, Stage::GivenUp];
 
-    /// The word for it on the wire.
+    /// The status's name in the API.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -109,171 +107,171 @@ impl Stage {
     }
 }
 
-/// A picture or a film.
+/// One image or video of an item, with the state of its processing job.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Good {
-    /// Its id; nobody guesses it.
+    /// An unguessable id.
     pub id: Id,
-    /// What it is.
+    /// The media type.
     pub kind: Kind,
-    /// What its file was called.
+    /// The original file name.
     pub name: String,
-    /// How far it is.
+    /// The processing status.
     pub stage: Stage,
-    /// Who is at work on it, or was last: its files may lie there.
+    /// The current or last worker, which may have its files.
     pub node: u64,
-    /// Wall time, ms. Working: it is free again if nothing is heard by then. Waiting: not before then. Refused, given up: since then.
+    /// A Unix time. `Working`: the lease expiry. `Waiting`: the earliest retry. `Refused`, `GivenUp`: when it failed.
     pub until_ms: u64,
-    /// How often it was begun.
+    /// The number of attempts started.
     pub tries: u32,
-    /// How much of the work is done, ppm.
+    /// Progress, in parts per million.
     pub done_ppm: u32,
-    /// Ready: what is shown, as its worker said. Else what went wrong last.
+    /// When `Ready`, the worker's description of the result. Otherwise the last error.
     pub said: String,
 }
 
-/// What is asked of an auction's goods.
+/// A command on an auction's item media.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Ask {
-    /// Of which auction.
+    /// The auction.
     pub auction: AuctionId,
-    /// Who asks.
+    /// The sender.
     pub actor: Actor,
-    /// Wall time by the leader's word, ms.
+    /// The leader's wall time.
     pub now_ms: u64,
-    /// What.
+    /// The action.
     pub step: Step,
 }
 
-/// The steps of goods. Sellers do the first three, operators the last one, nodes the others.
+/// An action on item media. Sellers send the first three, operators the last, and worker nodes the rest.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// A file is here; `node` begins at once.
+    /// Registers an upload. `node` starts processing it immediately.
     Add {
-        /// Its id.
+        /// The new media id.
         id: Id,
-        /// What it is.
+        /// The media type.
         kind: Kind,
-        /// What it was called.
+        /// The original file name.
         name: String,
-        /// Who has it.
+        /// The node that received the file.
         node: u64,
-        /// How long that may be silent, ms.
+        /// The lease duration.
         for_ms: u64,
     },
-    /// It isn't wanted any more.
+    /// Deletes an image or video.
     Drop {
-        /// Which.
+        /// The media id.
         id: Id,
     },
-    /// In this order; those that aren't named come last, as they were.
+    /// Sets the display order. Unlisted media follow in their previous order.
     Arrange {
-        /// The first ones.
+        /// The ids to show first.
         ids: Vec<Id>,
     },
-    /// A node takes it on.
+    /// A worker claims a job.
     Take {
-        /// Which.
+        /// The media id.
         id: Id,
-        /// Who.
+        /// The worker.
         node: u64,
-        /// How long it may be silent, ms.
+        /// The lease duration.
         for_ms: u64,
     },
-    /// It is still at it.
+    /// A worker renews its lease and reports progress.
     Go {
-        /// Which.
+        /// The media id.
         id: Id,
-        /// Who.
+        /// The worker.
         node: u64,
-        /// How long it may be silent, ms.
+        /// The lease duration.
         for_ms: u64,
-        /// So much is done, ppm.
+        /// Progress, in parts per million.
         done_ppm: u32,
     },
-    /// It is done.
+    /// A worker completes a job.
     Ready {
-        /// Which.
+        /// The media id.
         id: Id,
-        /// Who.
+        /// The worker.
         node: u64,
-        /// What is shown.
+        /// The description of the result.
         said: String,
     },
-    /// It didn't work.
+    /// A worker reports a failure.
     Fail {
-        /// Which.
+        /// The media id.
         id: Id,
-        /// Who.
+        /// The worker.
         node: u64,
-        /// Why.
+        /// The error message.
         why: String,
-        /// And never will.
+        /// Whether the failure is permanent.
         for_good: bool,
     },
-    /// Nobody could do it right now, whatever it is (the store of files gives no answer, say): that was no try.
+    /// Postpones a job without counting an attempt, for failures unrelated to the file (such as a storage outage).
     PutOff {
-        /// Which.
+        /// The media id.
         id: Id,
-        /// Who.
+        /// The worker.
         node: u64,
     },
-    /// What was given up is tried anew, as often as at first.
+    /// Retries a job that was given up, with its attempts reset.
     Again {
-        /// Which.
+        /// The media id.
         id: Id,
     },
 }
 
-/// The goods after it, or why not.
+/// The auction's updated media, or the rejection reason.
 pub type Shown = Result<Arc<Vec<Good>>, Reason>;
 
-/// A piece of work, and for whom it is done.
+/// A processing job, with its auction and seller.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Job {
-    /// Of which auction.
+    /// The auction.
     pub auction: AuctionId,
-    /// Who sells there.
+    /// The seller.
     pub seller: Id,
-    /// What is to be shown.
+    /// The image or video to process.
     pub good: Good,
 }
 
-/// Which work is asked for.
+/// A filter on processing jobs.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Sought {
-    /// What somebody should take on now.
+    /// Jobs that a worker can claim now.
     Free,
-    /// The same, if this node was at work on it last: its files may lie there.
+    /// Claimable jobs that this node worked on last, so that it may have their files.
     FreeAt(u64),
-    /// All that isn't done, behind this place of the list (`Good::place`).
+    /// Unfinished jobs after this pagination cursor (`Good::place`).
     Behind(Option<(u64, Id)>),
 }
 
-/// Whose they are, and what there is.
+/// The item media of one auction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Gallery {
-    /// Who sells.
+    /// The seller.
     pub seller: Id,
-    /// In the order in which they are shown.
+    /// The media, in display order.
     pub goods: Arc<Vec<Good>>,
 }
 
 impl Good {
-    /// Whether somebody should take it on now.
+    /// Whether a worker can claim the job now.
     #[must_use]
     pub fn is_free(&self, now_ms: u64) -> bool {
         matches!(self.stage, Stage::Working | Stage::Waiting | Stage::Gone) && self.until_ms <= now_ms
     }
 
-    /// Whether its upload is still needed: it is to be made, or was given up so lately that an operator may have it tried anew.
+    /// Whether the upload must be kept: the job is pending, or was given up recently enough for an operator to retry.
     #[must_use]
     pub fn is_wanted(&self, now_ms: u64) -> bool {
         let since_ms = now_ms.saturating_sub(self.until_ms);
         Stage::UNDONE.contains(&self.stage) && (self.stage != Stage::GivenUp || since_ms < GIVEN_UP_MS)
     }
 
-    /// Its place in a list of work: what was given up comes first, the newest before the others. What is under way has no time that stays.
+    /// The sort key for job lists: given-up jobs first, newest first. Active jobs have no stable time and sort by id.
     #[must_use]
     pub fn place(&self) -> (u64, &Id) {
         let since_ms = if self.stage == Stage::GivenUp { self.until_ms } else { 0 };
@@ -319,22 +317,22 @@ impl Good {
     }
 }
 
-/// Which of two places of a list of work comes first.
+/// Compares two `Good::place` keys.
 fn before(a: (u64, &Id), b: (u64, &Id)) -> Ordering {
     b.0.cmp(&a.0).then_with(|| a.1.cmp(b.1))
 }
 
-/// The first of a list of work, at most `limit`.
+/// Sorts and deduplicates jobs, and returns the first `limit`.
 #[must_use]
 pub fn first(mut jobs: Vec<Job>, limit: usize) -> Vec<Job> {
     jobs.sort_by(|a, b| before(a.good.place(), b.good.place()));
-    // For a moment two nodes may lead a shard.
+    // Two nodes can briefly both report as a shard's leader.
     jobs.dedup_by(|a, b| a.good.id == b.good.id);
     jobs.truncate(limit);
     jobs
 }
 
-/// What a worker may do to what it is at work on.
+/// Applies a worker's action.
 fn work(goods: &mut Vec<Good>, now_ms: u64, step: &Step) -> Result<(), Reason> {
     let (id, by) = match step {
         Step::Take { id, node, .. }
@@ -365,7 +363,7 @@ fn work(goods: &mut Vec<Good>, now_ms: u64, step: &Step) -> Result<(), Reason> {
             }
             good.begin(by, until(*for_ms));
         }
-        // Somebody else has it, or it was done: whoever comes late stops.
+        // The job is finished or this worker no longer holds it, so the worker must stop.
         _ if !is_own => return Err(Reason::Stale),
         Step::Go { for_ms, done_ppm, .. } => {
             (good.until_ms, good.done_ppm) = (until(*for_ms), (*done_ppm).min(1_000_000));
@@ -385,7 +383,7 @@ fn work(goods: &mut Vec<Good>, now_ms: u64, step: &Step) -> Result<(), Reason> {
     Ok(())
 }
 
-/// What an operator may have done again. What is under way is left as it is, so that it is done once if it is said twice.
+/// Applies an operator's retry. An active job is left unchanged, which makes the retry idempotent.
 fn again(goods: &mut [Good], now_ms: u64, id: &Id) -> Result<(), Reason> {
     let good = goods
         .iter_mut()
@@ -399,7 +397,7 @@ fn again(goods: &mut [Good], now_ms: u64, id: &Id) -> Result<(), Reason> {
     Ok(())
 }
 
-/// What a seller may do.
+/// Applies a seller's action.
 fn keep(goods: &mut Vec<Good>, now_ms: u64, is_over: bool, step: &Step) -> Result<(), Reason> {
     match step {
         Step::Add { id, .. } if goods.iter().any(|good| good.id == *id) => {}
@@ -425,7 +423,7 @@ fn keep(goods: &mut Vec<Good>, now_ms: u64, is_over: bool, step: &Step) -> Resul
                 said: String::new(),
             };
             good.begin(*node, now_ms.saturating_add((*for_ms).min(SILENCE_MAX_MS)));
-            // Those whose node never comes back to delete them.
+            // Bound the deleted entries whose node never returns to remove their files.
             if goods.len() >= 2 * GOODS_MAX {
                 let oldest = goods.iter().position(|good| good.stage == Stage::Gone);
                 oldest.map(|at| goods.remove(at));
@@ -450,7 +448,7 @@ fn keep(goods: &mut Vec<Good>, now_ms: u64, is_over: bool, step: &Step) -> Resul
     Ok(())
 }
 
-/// How many there are, but for those that nobody wants any more.
+/// Counts the media that are not deleted.
 #[must_use]
 pub fn count(goods: &[Good]) -> usize {
     goods.iter().filter(|good| good.stage != Stage::Gone).count()
@@ -473,29 +471,29 @@ impl Hashed for Gallery {
     }
 }
 
-/// The goods of all auctions of a shard that have any.
+/// The item media of a shard's auctions. Auctions without media have no entry.
 #[derive(Clone, Debug, Default)]
 pub struct Galleries(Kept<Gallery>);
 
 impl Galleries {
-    /// Those of a snapshot.
+    /// Restores the galleries from a snapshot.
     #[must_use]
     pub fn of(galleries: Vec<(AuctionId, Gallery)>) -> Galleries {
         Galleries(Kept::of(galleries))
     }
 
-    /// An auction's.
+    /// An auction's gallery.
     #[must_use]
     pub fn get(&self, auction: &AuctionId) -> Option<&Gallery> {
         self.0.get(auction).map(|gallery| &**gallery)
     }
 
-    /// All of them, in order of auction.
+    /// All galleries, by auction id.
     pub fn iter(&self) -> impl Iterator<Item = (&AuctionId, &Gallery)> {
         self.0.iter().map(|(auction, gallery)| (auction, &**gallery))
     }
 
-    /// Work that is asked for, in no order.
+    /// The jobs that match the filter, unsorted.
     pub fn jobs(&self, sought: &Sought, now_ms: u64) -> impl Iterator<Item = Job> {
         self.iter().flat_map(move |(auction, gallery)| {
             let goods = gallery.goods.iter().filter(move |good| good.is_sought(sought, now_ms));
@@ -507,17 +505,18 @@ impl Galleries {
         })
     }
 
-    /// How many stand so.
+    /// Counts the media with this status.
     #[must_use]
     pub fn count(&self, stage: Stage) -> usize {
         let goods = self.iter().flat_map(|(_, gallery)| gallery.goods.iter());
         goods.filter(|good| good.stage == stage).count()
     }
 
-    /// Does what is asked. `seller_of`: of an auction that goes on. (What else is in memory, replicas differ in.)
+    /// Applies a media command. `seller_of` must cover only auctions that are not closed, because replicas differ in
+    /// which closed auctions they have in memory.
     pub fn apply<'s>(&mut self, ask: &Ask, seller_of: impl Fn(&AuctionId) -> Option<&'s Id>) -> Shown {
         if self.0.len() >= GALLERIES_MAX {
-            // What is gone has files that somebody is still to delete.
+            // Deleted media still have files to remove.
             let is_wanted = |good: &Good| good.stage == Stage::Gone || good.is_wanted(ask.now_ms);
             self.0.retain(|auction, gallery| {
                 *auction == ask.auction || seller_of(auction).is_some() || gallery.goods.iter().any(is_wanted)
@@ -545,7 +544,7 @@ impl Galleries {
             && !matches!(ask.step, Step::Add { .. } | Step::Drop { .. } | Step::Arrange { .. })
         {
             let worked = work(&mut goods, ask.now_ms, &ask.step);
-            // One that was tried too often is given up, whoever asked for it.
+            // A `Take` that finds the attempts exhausted gives the job up. Store that despite the rejection.
             if worked == Err(Reason::Stale) && self.0.get(&ask.auction).is_some_and(|known| *known.goods != goods) {
                 let goods = Arc::new(goods);
                 self.0.put(ask.auction.clone(), Arc::new(Gallery { seller, goods }));
@@ -570,7 +569,7 @@ impl Galleries {
         Ok(goods)
     }
 
-    /// Nobody wants any of an auction's goods any more: it was deleted.
+    /// Marks all media of a deleted auction as deleted.
     pub fn abandon(&mut self, auction: &AuctionId) {
         if let Some(Gallery { seller, goods }) = self.get(auction).cloned() {
             let mut goods = (*goods).clone();
@@ -580,7 +579,7 @@ impl Galleries {
         }
     }
 
-    /// A fingerprint of them all; zero if there is none.
+    /// The checksum of all galleries. Zero if there are none.
     #[must_use]
     pub fn digest(&self) -> [u8; 32] {
         self.0.digest()

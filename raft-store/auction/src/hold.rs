@@ -1,14 +1,14 @@
-//! Holds: real time that no majority witnessed and that did not count, declared in every auction that it concerns.
+//! Clock stalls (`Hold`): real time during which the shard had no quorum and its clock did not advance.
 //!
-//! A hold at stamp `h` becomes an event in each auction that is live or paused there and was opened before `h`, after all
-//! else at `h`; so it waits until the auction's watermark has *passed* `h`. An auction that is behind takes it later than
-//! the others, at the same place in its own log. What all have passed is dropped. Holds are numbered, so that each
-//! auction knows by one number which it has taken.
+//! A stall at time `h` becomes an event in each auction that opened before `h` and is live or paused at `h`. The event
+//! is ordered after everything else at `h`, so it waits until the auction's watermark is strictly past `h`. A lagging
+//! auction emits it later than the others, but at the same position in its own log. Stalls are numbered, so each
+//! auction tracks its progress with one cursor. A stall is dropped once every auction has passed it.
 
 use crate::{Entry, Hold, Shard, Stamp, auction::Out};
 use alloc::{collections::VecDeque, vec::Vec};
 
-/// Declared holds that some auction's watermark hasn't passed yet, oldest first, numbered over the shard's life.
+/// Stalls that some auction's watermark has not passed yet, oldest first, numbered over the shard's lifetime.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Holds {
     pub(crate) first: u64,
@@ -16,7 +16,7 @@ pub(crate) struct Holds {
 }
 
 impl Holds {
-    /// The first hold with this number or a later one.
+    /// The first pending stall whose number is at least `number`.
     pub(crate) fn from(&self, number: u64) -> Option<(u64, Hold)> {
         let skip = number.saturating_sub(self.first);
         let hold = self.list.get(usize::try_from(skip).ok()?)?;
@@ -25,7 +25,7 @@ impl Holds {
 }
 
 impl Shard {
-    /// Puts the entry's holds in line, at stamps that can't be in anybody's past. Whether any came.
+    /// Queues the entry's stalls, clamped so that none is in any auction's past. Returns whether there were any.
     pub(crate) fn take_holds(&mut self, entry: &Entry, at: Stamp) -> bool {
         for hold in &entry.holds {
             let oldest = self.holds.list.back().map_or(self.top, |last| last.stamp.max(self.top));
@@ -39,7 +39,7 @@ impl Shard {
         !entry.holds.is_empty()
     }
 
-    /// Declares holds: at first to all, later to those that were behind; then drops what everyone has passed.
+    /// Emits stall events for all auctions (`walk_all`) or the lagging ones, then drops stalls that all have passed.
     pub(crate) fn run_holds(
         &mut self,
         at: Stamp,
@@ -63,7 +63,7 @@ impl Shard {
                 self.run(slot, at, out);
             }
         }
-        // A lane may hold the very creation of an auction: its holds wait, too.
+        // An auction's `Create` may still be in the leader's queue. Keep the stalls for that auction too.
         let unborn = entry
             .behind
             .iter()

@@ -1,11 +1,10 @@
-//! House rules: what the hosts of an auction's room have said about its chat.
+//! Chat moderation settings (`House`) for each auction room: slow mode, mutes, hosts, a pinned message, banned words.
 //!
-//! The chat itself isn't logged (it is no money, and there is much of it); these few words are, so that who was silenced stays so when
-//! another node leads. They last as long as their auction goes on.
+//! Chat messages are high-volume and not critical, so they bypass the Raft log. These settings are replicated, so that
+//! a mute survives a change of leader. They last at least until the auction closes. `router::chat` checks them before
+//! it accepts a message.
 //!
-//! Who may say them: the seller, whom the seller has made a host, and moderators and operators. Only the seller and the latter make hosts.
-//!
-//! Deliberately absent: the chat (`router::chat`), which asks here before it takes a line.
+//! The seller, hosts, moderators and operators can change the settings. Hosts cannot appoint or remove other hosts.
 
 use crate::{
     Actor, AuctionId, Id, Reason, Rights,
@@ -18,83 +17,83 @@ use alloc::{
     vec::Vec,
 };
 
-/// Most people that are silenced at a time.
+/// Maximum number of users muted at once.
 pub const QUIET_MAX: usize = 1_000;
-/// Most hosts beside the seller.
+/// Maximum number of hosts, not counting the seller.
 pub const HOSTS_MAX: usize = 20;
-/// Longest pause between two lines of one person, s.
+/// Maximum slow mode interval.
 pub const SLOW_MAX_S: u32 = 600;
-/// Longest silence, ms: a week.
+/// Maximum mute duration: one week.
 pub const FOR_MAX_MS: u64 = 7 * 86_400_000;
-/// From so many on, rules whose auction is over are forgotten.
+/// At this many rooms, the settings of closed auctions are dropped.
 pub const HOUSES_MAX: usize = 1_000;
-/// Most words that a room doesn't take.
+/// Maximum number of banned words.
 pub const WORDS_MAX: usize = 200;
-/// Longest of them, bytes.
+/// Maximum length of a banned word, in bytes.
 pub const WORD_MAX: usize = 120;
-/// Longest pinned text, bytes.
+/// Maximum length of the pinned message, in bytes.
 pub const PIN_MAX: usize = 1_200;
 
-/// The rules of one room.
+/// The chat moderation settings of one room.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct House {
-    /// Whose room it is.
+    /// The auction's seller.
     pub seller: Id,
-    /// Seconds between two lines of one person; 0: as they like.
+    /// Slow mode: the minimum interval between one user's messages. 0 disables it.
     pub slow_s: u32,
-    /// Who may say nothing, and until when (wall time, ms).
+    /// Muted users, each with the Unix time in ms at which the mute ends.
     pub quiet: BTreeMap<Id, u64>,
-    /// Who keeps order beside the seller.
+    /// Users who moderate this room in addition to the seller.
     pub hosts: BTreeSet<Id>,
-    /// Stands above the chat; empty: nothing.
+    /// The message pinned above the chat. Empty if there is none.
     pub pinned: String,
-    /// Lines with one of them aren't taken.
+    /// Banned words. A message that contains one is rejected.
     pub words: BTreeSet<String>,
 }
 
-/// What is asked of a room.
+/// A moderation command.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Ask {
-    /// Whose chat it is about.
+    /// The auction whose chat is moderated.
     pub auction: AuctionId,
-    /// Who asks.
+    /// The sender.
     pub actor: Actor,
-    /// Wall time by the leader's word, ms.
+    /// The leader's wall time.
     pub now_ms: u64,
-    /// What.
+    /// The action.
     pub order: Order,
 }
 
-/// The kinds of orders.
+/// A moderation action.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Order {
-    /// So many seconds between two lines of one person.
+    /// Sets slow mode.
     Slow {
-        /// 0: as they like.
+        /// Minimum seconds between one user's messages. 0 disables slow mode.
         s: u32,
     },
-    /// Somebody may say nothing for so long.
+    /// Mutes or unmutes a user.
     Quiet {
-        /// Who.
+        /// The user.
         who: Id,
-        /// Milliseconds; 0: they may speak again.
+        /// The duration. 0 unmutes.
         for_ms: u64,
     },
-    /// Somebody keeps order, too, or no longer.
+    /// Appoints or removes a host.
     Host {
-        /// Who.
+        /// The user.
         who: Id,
-        /// Whether they do.
+        /// Whether the user is a host from now on.
         is: bool,
     },
-    /// Stands above the chat.
+    /// Pins a message above the chat.
     Pin {
-        /// Empty: nothing.
+        /// The message. Empty unpins.
         text: String,
     },
-    /// A word isn't taken, or is again.
+    /// Bans or unbans a word.
     Word {
-        /// As lines are compared with it.
+        /// The word, in the normalized form used for matching.
         word: String,
         /// Whether it is banned.
         is: bool,
@@ -102,14 +101,14 @@ pub enum Order {
 }
 
 impl Order {
-    /// Whether it is of those that rooms had from the first.
+    /// Whether the first version of chat moderation already supported this action.
     #[must_use]
     pub fn is_first(&self) -> bool {
         !matches!(self, Order::Word { .. })
     }
 }
 
-/// The rules after it, or why not.
+/// The updated settings, or the rejection reason.
 pub type Ruled = Result<Arc<House>, Reason>;
 
 impl House {
@@ -124,13 +123,13 @@ impl House {
         }
     }
 
-    /// Whether somebody is the seller or a host.
+    /// Whether `who` is the seller or a host.
     #[must_use]
     pub fn is_home_of(&self, who: &Id) -> bool {
         *who == self.seller || self.hosts.contains(who)
     }
 
-    /// Whether somebody keeps order here.
+    /// Whether `actor` may moderate this room.
     #[must_use]
     pub fn is_kept_by(&self, actor: &Actor) -> bool {
         self.is_home_of(&actor.id) || self.is_owned_by(actor)
@@ -141,7 +140,7 @@ impl House {
         actor.id == self.seller || staff
     }
 
-    /// Whether somebody may say nothing now.
+    /// Whether `who` is muted at `now_ms`.
     #[must_use]
     pub fn silences(&self, who: &Id, now_ms: u64) -> bool {
         self.quiet.get(who).is_some_and(|until| *until > now_ms)
@@ -157,7 +156,7 @@ impl House {
             Order::Slow { s } => self.slow_s = *s,
             Order::Quiet { for_ms, .. } if *for_ms > FOR_MAX_MS => return Err(Reason::Invalid),
             Order::Quiet { who, for_ms: 0 } => drop(self.quiet.remove(who)),
-            // Who keeps order is first made one of the others.
+            // The seller cannot be muted, and a host must be removed as host first.
             Order::Quiet { who, .. } if self.is_home_of(who) => return Err(Reason::Auth),
             Order::Quiet { .. } if self.quiet.len() >= QUIET_MAX => return Err(Reason::Rate),
             Order::Quiet { who, for_ms } => drop(self.quiet.insert(who.clone(), now_ms.saturating_add(*for_ms))),
@@ -193,32 +192,32 @@ impl Hashed for House {
     }
 }
 
-/// The rules of all rooms of a shard that have any.
+/// The moderation settings of a shard's rooms. Rooms that were never configured have no entry.
 #[derive(Clone, Debug, Default)]
 pub struct Houses(Kept<House>);
 
 impl Houses {
-    /// Those of a snapshot.
+    /// Restores the settings from a snapshot.
     #[must_use]
     pub fn of(houses: Vec<(AuctionId, House)>) -> Houses {
         Houses(Kept::of(houses))
     }
 
-    /// A room's rules; those that nobody has said are the seller's alone.
+    /// A room's settings, or the defaults if none are stored.
     #[must_use]
     pub fn get(&self, auction: &AuctionId, seller: &Id) -> Arc<House> {
         let said = self.0.get(auction).cloned();
         said.unwrap_or_else(|| Arc::new(House::of(seller)))
     }
 
-    /// All that were said, in order of auction.
+    /// All stored settings, by auction id.
     pub fn iter(&self) -> impl Iterator<Item = (&AuctionId, &House)> {
         self.0.iter().map(|(auction, house)| (auction, &**house))
     }
 
-    /// Does what is asked. `seller_of`: of an auction that goes on.
+    /// Applies a moderation command. `seller_of` returns the seller of an auction that is not closed.
     pub fn apply<'s>(&mut self, ask: &Ask, seller_of: impl Fn(&AuctionId) -> Option<&'s Id>) -> Ruled {
-        // After a close people still talk for a while.
+        // Evict lazily, because chat continues for a while after the close.
         if self.0.len() >= HOUSES_MAX {
             self.0.retain(|auction, _| seller_of(auction).is_some());
         }
@@ -230,7 +229,7 @@ impl Houses {
         Ok(house)
     }
 
-    /// A fingerprint of them all; zero if there is none.
+    /// The checksum of all settings. Zero if there are none.
     #[must_use]
     pub fn digest(&self) -> [u8; 32] {
         self.0.digest()
@@ -254,7 +253,7 @@ mod tests {
         Order::Host { who: id(who), is }
     }
 
-    /// Orders as (who, staff, order, refusal), one after the other at 1,000 ms; the rules after them.
+    /// Applies (actor, is staff, action, expected rejection) in order at time 1,000 ms, and returns the settings.
     fn said(orders: &[(&str, bool, Order, Option<Reason>)]) -> Houses {
         let (mut houses, seller) = (Houses::default(), id("sel"));
         for (n, (who, staff, order, expect)) in orders.iter().enumerate() {

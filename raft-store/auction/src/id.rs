@@ -1,21 +1,21 @@
-//! Identifiers: short, plain, comparable, safe in a URL, a log line and a hash chain.
+//! Identifiers that need no escaping in a URL, a log line or the hash chain.
 
 use alloc::string::String;
 use core::fmt;
 use smol_str::SmolStr;
 
-/// An identifier of `[A-Za-z0-9_-]{1,64}`: an auction, a person, or a command. Cheap to clone.
+/// The id of an auction, user or command: `[A-Za-z0-9_-]{1,64}`. Cheap to clone.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Id(SmolStr);
 
-/// The id of an auction; its stable hash names the shard (`placement::shard_of`).
+/// The id of an auction. Its stable hash selects the shard (`placement::shard_of`).
 pub type AuctionId = Id;
 
 /// Longest identifier, in bytes.
 pub const ID_MAX: usize = 64;
 
 impl Id {
-    /// The id spelled by `text`, or `None` if `text` is not one.
+    /// Parses `text`, or returns `None` if it is not a valid id.
     #[must_use]
     pub fn parse(text: &str) -> Option<Id> {
         let fits = !text.is_empty() && text.len() <= ID_MAX;

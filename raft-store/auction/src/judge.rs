@@ -1,17 +1,17 @@
-//! How an auction judges a command: the guard, who may, then the rule.
+//! Executes one command on an auction.
 //!
 //! ```text
-//!   guard (phase table) -> who may -> bounds -> the rule -> event(s), or the reason of the refusal
+//!   phase check -> authorization -> validation -> rule -> events, or a rejection reason
 //! ```
 //!
-//! A refusal changes nothing. Prices: a bid must be the least next bid at least; against a hidden maximum that covers it,
-//! the maximum answers with one increment more (never above itself, so the earlier of two equal ones wins); a maximum
-//! that beats leads at one increment above the second. By the third rules a maximum that covers the reserve meets it at once.
+//! A rejection changes no state. Pricing is that of an English auction with proxy bidding. A bid must reach the minimum
+//! next bid. If the leader's hidden maximum covers it, the price rises to one increment above the bid, capped at that
+//! maximum, so the earlier of two equal maxima wins. A higher proxy bid takes the lead at one increment above the
+//! runner-up. From rules version 3, a maximum that covers the reserve raises the price to the reserve immediately.
 //!
-//! Who names the price at which the item can be had at once gets it: that bid cuts all the time that is left, and the close comes as
-//! any other, by the clock.
+//! A buy-now bid cuts all the remaining time, and the ordinary deadline timer then closes the auction.
 //!
-//! Deliberately absent: time (timers ran before), memory of ids (`once`).
+//! The caller runs timers first and deduplicates command ids (`once`).
 
 use crate::{
     Action, Actor, Definition, EventKind, Id, Money, Outcome, Phase, Reason, Rights, Stamp,
@@ -27,20 +27,20 @@ use crate::{
 };
 use alloc::{boxed::Box, string::String};
 
-/// So near to its time a scheduled start is on time, ms.
+/// A start within this distance of its scheduled time counts as on time.
 const ON_TIME_MS: u64 = 5_000;
 
-/// What somebody would pay.
+/// A bid request: a plain amount or a proxy maximum.
 #[derive(Clone, Copy)]
 struct Offer {
     named: Money,
-    /// It is a maximum up to which the shard bids for them.
+    /// Whether `named` is a hidden maximum up to which the shard bids for the actor.
     proxy: bool,
     salt: [u8; 32],
 }
 
 impl Auction {
-    /// Judges a command at `arrived`. All timers up to `arrived` must have run.
+    /// Executes a command at time `arrived`. All timers up to `arrived` must have run.
     pub(crate) fn judge(
         &mut self,
         arrived: Stamp,
@@ -106,14 +106,14 @@ impl Auction {
         }
     }
 
-    /// The clock's levers, and the end of it all.
+    /// Executes a pause, resume, extend or cancel command.
     fn steer(&mut self, cause: Cause<'_>, actor: &Actor, action: &Action, out: &mut Out) -> Result<(), Reason> {
         match action {
             Action::Pause { for_ms } => {
                 if for_ms.is_some_and(|ms| !PAUSE_MS.contains(&ms)) {
                     return Err(Reason::Invalid);
                 }
-                // Paused already: the operator's pause takes the other's place, and the log says so in two events.
+                // An operator's pause replaces the current one. The log shows a resume and then a pause.
                 if self.phase == Phase::Paused {
                     self.resume(Cause { id: None, ..cause }, out);
                 }
@@ -127,7 +127,7 @@ impl Auction {
                 Ok(())
             }
             Action::Resume => {
-                // Who resumes by hand goes on without the picture.
+                // A manual resume continues even if the stream is down.
                 self.stream_gone = false;
                 self.resume(cause, out);
                 Ok(())
@@ -152,7 +152,7 @@ impl Auction {
         }
     }
 
-    /// Whether only operators may end this one's pause.
+    /// Whether a pause by `actor` is a freeze, which only operators can end.
     fn freezes(&self, actor: &Actor) -> bool {
         self.rules >= SINCE && actor.rights.has(Rights::OPERATOR) && !self.is_sold_by(actor)
     }
@@ -161,7 +161,7 @@ impl Auction {
         actor.id == self.definition.seller
     }
 
-    /// Who may ask this.
+    /// Checks that `actor` is authorized for this kind of command.
     fn may(&self, actor: &Actor, verb: Verb) -> Result<(), Reason> {
         let rights = actor.rights;
         let over = rights.has(Rights::OPERATOR) || rights.has(Rights::SYSTEM);
@@ -204,7 +204,7 @@ impl Auction {
         Ok(())
     }
 
-    /// Whatever was written of a draft goes.
+    /// Erases a draft's content and closes it, leaving a tombstone.
     fn delete(&mut self, cause: Cause<'_>, version: Option<u32>, out: &mut Out) -> Result<(), Reason> {
         if version.is_some_and(|seen| seen != self.version) {
             return Err(Reason::Stale);
@@ -218,7 +218,7 @@ impl Auction {
         Ok(())
     }
 
-    /// The time at which it is said to begin: that of its schedule, if it is kept.
+    /// The start time to report: the scheduled time if the start is on time, otherwise the entry's wall time.
     fn begins_ms(&self, wall_ms: Option<u64>) -> Option<u64> {
         let is_kept = |due: &u64| wall_ms.is_some_and(|wall| wall.abs_diff(*due) < ON_TIME_MS);
         self.start_wall_ms.filter(is_kept).or(wall_ms)
@@ -244,7 +244,7 @@ impl Auction {
         Ok(())
     }
 
-    /// A bid, or a maximum up to which the shard bids for the actor.
+    /// Executes a plain or proxy bid.
     fn bid(&mut self, cause: Cause<'_>, actor: &Actor, offer: Offer, out: &mut Out) -> Result<(), Reason> {
         let Offer { named, proxy, .. } = offer;
         if named > MONEY_MAX {
@@ -293,11 +293,11 @@ impl Auction {
         Ok(())
     }
 
-    /// Who leads now, and at what price. The offer is `least` at least, and not the leader's.
+    /// Sets the leading bidder and the price. The bid must be at least `least` and must not be the leading bidder's.
     fn outbid(&mut self, actor: &Actor, Offer { named, proxy, .. }: Offer, least: Money) {
         let terms = &self.definition.terms;
         if self.leader.is_some() && named <= self.maximum {
-            // The leader's hidden maximum answers; the earlier of two equal ones wins.
+            // The leading bidder's proxy bid covers it. The earlier of two equal maxima wins.
             self.price = self.maximum.min(terms.above(named));
         } else {
             let beats = if self.leader.is_some() {
@@ -318,7 +318,7 @@ impl Auction {
         }
     }
 
-    /// The item is theirs: no time is left, and the clock closes the auction as any other.
+    /// Executes a buy-now bid: moves the deadline to now, so that the ordinary timer closes the auction.
     fn buy(&mut self, cause: Cause<'_>, actor: &Actor, price: Money, out: &mut Out) {
         let cut_ms = self.ends_at.map_or(0, |end| end.since(cause.ct));
         (self.price, self.maximum, self.leader) = (price, price, Some(actor.id.clone()));
@@ -333,7 +333,7 @@ impl Auction {
         self.emit(cause, kind, out);
     }
 
-    /// Keeps a maximum under the seal that the next event shows.
+    /// Stores a proxy bid and returns its commitment for the next event.
     fn seal(&mut self, actor: &Actor, offer: Offer) -> Option<Box<Hash>> {
         if !offer.proxy || self.rules < SINCE {
             return None;
@@ -399,14 +399,14 @@ impl Auction {
         Ok(())
     }
 
-    /// A refusal that stays true whatever comes, or none.
+    /// Returns a rejection reason only if no later command could make this bid acceptable.
     pub(crate) fn absorbing(&self, actor: &Actor, action: &Action) -> Option<Reason> {
         let (Action::Bid { amount: named } | Action::MaxBid { maximum: named, .. }) = action else {
             return None;
         };
         match self.phase {
             Phase::Closed(_) => Some(Reason::Closed),
-            // Whoever may not bid at all is told so by the log; whoever leads may be outbid before the next look.
+            // Authorization failures go through the log. So does the leading bidder, who may be outbid meanwhile.
             Phase::Live | Phase::Paused if self.may(actor, action.verb()).is_ok() => {
                 (self.leader.as_ref() != Some(&actor.id) && *named < self.least()).then_some(Reason::Low)
             }

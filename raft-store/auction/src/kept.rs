@@ -1,13 +1,13 @@
-//! What a shard keeps by id beside its auctions (accounts, orders, rooms, galleries), with a fingerprint of it all at hand.
+//! A map by id with an incremental checksum, used for accounts, orders, chat moderation and item media.
 //!
-//! Replicas compare their states between two heartbeats, and a shard may have accounts by the ten thousand: so each is hashed when it
-//! changes, and never for a comparison. The fingerprint is the sum of theirs, in whatever order they came.
+//! Replicas compare state between two heartbeats, and a shard can have tens of thousands of accounts, so each value is
+//! hashed when it changes. The checksum is the sum of those hashes and does not depend on insertion order.
 
 use crate::{Id, Sum};
 use alloc::{collections::BTreeMap, sync::Arc, vec::Vec};
 use sha2::{Digest, Sha256};
 
-/// A hash of texts and numbers in turn.
+/// SHA-256 over a sequence of (string, number) pairs.
 #[derive(Default)]
 pub(crate) struct Hash(Sha256);
 
@@ -23,13 +23,13 @@ impl Hash {
     }
 }
 
-/// What has a hash of its own.
+/// A value that can be stored in a `Kept` map.
 pub(crate) trait Hashed {
-    /// Of all that replicas must agree on, under this id.
+    /// Hashes `id` and every field that replicas must agree on.
     fn hashed(&self, id: &Id) -> [u8; 32];
 }
 
-/// By id, each with its hash.
+/// Values by id, each with its hash, and the sum of the hashes.
 #[derive(Clone, Debug)]
 pub(crate) struct Kept<V> {
     all: BTreeMap<Id, (Arc<V>, [u8; 32])>,
@@ -62,7 +62,7 @@ impl<V: Hashed> Kept<V> {
         self.all.get(id).map(|(value, _)| value)
     }
 
-    /// All, in order of id.
+    /// All entries, by id.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&Id, &Arc<V>)> {
         self.all.iter().map(|(id, (value, _))| (id, value))
     }
@@ -87,7 +87,7 @@ impl<V: Hashed> Kept<V> {
         gone.iter().for_each(|id| self.remove(id));
     }
 
-    /// A fingerprint of them all; zero if there is none.
+    /// The checksum of all entries. Zero for an empty map.
     pub(crate) fn digest(&self) -> [u8; 32] {
         self.sum.0
     }
@@ -111,7 +111,7 @@ mod tests {
         let id = |n: usize| Id::parse(&"x".repeat(n)).unwrap();
         let mut kept = Kept::default();
         assert_eq!(kept.digest(), [0; 32]);
-        // id, value (0: taken away)
+        // id, value (0: remove)
         for (n, (at, value)) in [(1, 9), (2, 255), (1, 200), (3, 7), (2, 0), (2, 1), (5, 0), (3, 0)]
             .iter()
             .enumerate()

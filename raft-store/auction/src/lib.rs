@@ -1,19 +1,19 @@
-//! The auction core: rules, order, time. Values in, values out.
+//! The auction state machine: deterministic rules, ordering and timers, with no I/O.
 //!
-//! `Shard` is what a Raft group replicates. It is told *when* (`Stamp`, from the log entry) and *what* (`Command`), and
-//! answers with what became so (`Event`) and how each command was judged (`Verdict`). It never asks the time: two
-//! replicas that read the same log hold the same state, to the byte (`Shard::digest`).
+//! Each Raft group replicates one `Shard`. Its inputs are a time (`Stamp`, from the log entry) and commands
+//! (`Command`). Its outputs are the resulting `Event`s and one `Verdict` per command. It never reads a clock, so two
+//! replicas that apply the same log hold byte-identical state (`Shard::digest`).
 //!
 //! ```text
 //!   Proposer --Entry{at, behind, commands}--> log --> Shard::apply --> Events --> feed --> viewers
-//!      ^------------ next_deadline() ---------------------'    '--> Verdicts --> whoever asked
+//!      ^------------ next_deadline() ---------------------'    '--> Verdicts --> clients
 //! ```
 //!
-//! Why the close is safe under load: each command is judged at its own `arrived` stamp, after its auction's timers up
-//! to that stamp have run. A late beat can delay the *news* of a close, never the close itself.
+//! Load cannot change the result of a close: each command executes at its own `arrived` time, after its auction's
+//! timers up to that time have fired. A late tick entry can delay the notification of a close, but not its time.
 //!
-//! Deliberately absent: clocks, randomness, floats, I/O, queues, errors. `apply` is total: a refused bid is a value.
-//! The crate is `no_std`, so that a clock read does not compile.
+//! The crate has no clocks, randomness, floats or queues, and is `no_std` so that a clock read does not compile.
+//! `apply` never fails: a rejected bid is an ordinary result.
 #![no_std]
 
 extern crate alloc;

@@ -1,9 +1,9 @@
-//! Money: whole minor units of one currency. No floats, no conversion, no arithmetic that can wrap.
+//! Money as integer minor units of one currency, without floats, currency conversion or wrapping arithmetic.
 
 /// An amount in minor units (won, cents) of the auction's currency.
 pub type Money = u64;
 
-/// Largest amount that an auction handles: leaves every `u128` product of the rules far from overflow.
+/// The largest supported amount. It keeps every `u128` product in the rules far from overflow.
 pub const MONEY_MAX: Money = 1_000_000_000_000_000;
 
 /// An ISO 4217 code, such as `KRW`.
@@ -11,7 +11,7 @@ pub const MONEY_MAX: Money = 1_000_000_000_000_000;
 pub struct Currency(pub [u8; 3]);
 
 impl Currency {
-    /// The currency spelled by three upper-case letters.
+    /// Parses a code of three uppercase ASCII letters.
     #[must_use]
     pub fn parse(text: &str) -> Option<Currency> {
         let bytes: [u8; 3] = text.as_bytes().try_into().ok()?;

@@ -1,17 +1,17 @@
-//! Once: which command ids an auction has judged, and how.
+//! The idempotency table: the command ids that an auction has executed, and their results.
 //!
-//! The key is (auction, actor, id), bound to a hash of the body. An accepted id is remembered as long as the auction's
-//! log; a refusal for `refusals_ms` of the shard's clock, judged at the asking command's `arrived`, so that a busy shard
-//! and a quiet one forget alike. None is evicted before: a forgotten refusal could be judged anew and accepted, and its
-//! sender would hold two answers. What keeps the table small is the door: with `refusals_max` alive for one actor, more
-//! are refused there, unlogged (`Shard::early`). Those already in flight are still remembered, so the table may pass the
-//! bound by a window's worth.
+//! The key is (auction, actor, id), and each record stores a hash of the command body. An accepted id is kept as long
+//! as the auction's log. A rejection is kept for `refusals_ms` of shard time, measured against the retry's `arrived`,
+//! so expiry does not depend on load. Nothing is evicted early, because a retry of an evicted rejection could be
+//! accepted and give its sender two different verdicts. Admission control bounds the table instead: once an actor has
+//! `refusals_max` unexpired rejections, the leader rejects further commands without logging them (`Shard::early`).
+//! Commands already in flight are still recorded, so the table can exceed the limit by one pipeline window.
 //!
-//! What was forgotten must not come back as new: a command says when its id was first sent (`Command::first_sent`), and
-//! one that was sent so long ago that its refusal may be forgotten is refused again (`expired`), without a record. So an id
-//! that was refused once is never accepted, however late a copy of it arrives, for whoever says honestly when.
+//! A command carries the time of its first attempt (`Command::first_sent`). If a rejection from that time could have
+//! expired, the command is rejected as `expired`, without a record. A rejected id is therefore never accepted later,
+//! provided that its sender reports that time truthfully.
 //!
-//! A verdict isn't stored whole: leader, hash and deadline of its version are in the auction's log.
+//! Records omit the verdict's leading bidder, hash and deadline, which can be read from the auction's log.
 
 use crate::{
     Id, Money, Phase, Reason, Stamp,
@@ -21,7 +21,7 @@ use crate::{
 };
 use alloc::{boxed::Box, collections::VecDeque, sync::Arc, vec::Vec};
 
-/// How one id was judged.
+/// The stored result of one command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Record {
     pub(crate) body: BodyHash,
@@ -34,7 +34,7 @@ pub(crate) struct Record {
     pub(crate) phase: Phase,
 }
 
-/// One judged id.
+/// One entry of the table.
 #[derive(Clone, Debug)]
 pub(crate) struct Seen {
     pub(crate) actor: Id,
@@ -42,7 +42,7 @@ pub(crate) struct Seen {
     pub(crate) record: Record,
 }
 
-/// An actor's command id, hashed once for looking and putting.
+/// An actor's command id with its hash, computed once for both lookup and insertion.
 #[derive(Clone, Copy)]
 pub(crate) struct Key<'a> {
     actor: &'a Id,
@@ -60,26 +60,26 @@ impl Key<'_> {
     }
 }
 
-/// The stamps of one actor's logged refusals, oldest first.
+/// The times of one actor's logged rejections, oldest first.
 #[derive(Clone, Debug)]
 struct Refused {
     actor: Id,
     stamps: VecDeque<Stamp>,
 }
 
-/// The table of one auction.
+/// The idempotency table of one auction.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Once {
     seen: Table<Arc<Seen>>,
     refused: Table<Box<Refused>>,
-    /// Logged refusals, oldest first.
+    /// Logged rejections, oldest first.
     refusals: VecDeque<Arc<Seen>>,
-    /// The sum of all records' fingerprints: a digest that needs no walk.
+    /// The sum of all records' fingerprints: an incremental checksum.
     sum: u64,
 }
 
 impl Once {
-    /// How an id was judged, if that isn't forgotten at `now`.
+    /// The record for `key`, unless it is a rejection that has expired by `now`.
     pub(crate) fn look(&self, key: Key<'_>, now: Stamp, refusals_ms: u64) -> Option<&Record> {
         let seen = self
             .seen
@@ -88,7 +88,7 @@ impl Once {
         (record.refused.is_none() || record.ct.plus(refusals_ms) > now).then_some(record)
     }
 
-    /// Logged refusals of an actor that are alive at `now`.
+    /// Counts the actor's logged rejections that have not expired by `now`.
     pub(crate) fn alive(&self, actor: &Id, now: Stamp, refusals_ms: u64) -> usize {
         self.refused
             .get(hash_one(actor.as_str()), |refused| refused.actor == *actor)
@@ -98,7 +98,7 @@ impl Once {
             })
     }
 
-    /// Remembers a judged id. The id must not be known.
+    /// Records a result. The id must not be in the table.
     pub(crate) fn put(&mut self, key: Key<'_>, record: Record) {
         let Key { actor, id, hash } = key;
         let seen = Arc::new(Seen {
@@ -127,19 +127,19 @@ impl Once {
         self.seen.insert(hash, seen);
     }
 
-    /// When the oldest logged refusal may be forgotten.
+    /// When the oldest logged rejection expires.
     pub(crate) fn next_expiry(&self, refusals_ms: u64) -> Option<Stamp> {
         self.refusals.front().map(|oldest| oldest.record.ct.plus(refusals_ms))
     }
 
-    /// Forgets the refusals that are over at `now`.
+    /// Drops the rejections that have expired by `now`.
     pub(crate) fn prune(&mut self, now: Stamp, refusals_ms: u64) {
         while self.next_expiry(refusals_ms).is_some_and(|over| over <= now) {
             self.forget_oldest();
         }
     }
 
-    /// Forgets the oldest logged refusal.
+    /// Drops the oldest logged rejection.
     pub(crate) fn forget_oldest(&mut self) {
         let Some(oldest) = self.refusals.pop_front() else {
             return;
@@ -157,19 +157,18 @@ impl Once {
         }
     }
 
-    /// Whether any logged refusal is remembered.
     pub(crate) fn has_refusals(&self) -> bool {
         !self.refusals.is_empty()
     }
 
-    /// Every judged id, in no order.
+    /// Every entry, in arbitrary order.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Seen> {
         self.seen.values().map(|seen| &**seen)
     }
 
-    /// The table of these ids.
+    /// Rebuilds the table from its entries.
     pub(crate) fn of(mut all: Vec<Seen>) -> Once {
-        // Within one stamp the order tells nothing: all of them are over at the same moment.
+        // Order among equal times is irrelevant, because those records expire together.
         all.sort_by_key(|seen| seen.record.ct);
         let mut once = Once::default();
         for seen in all {

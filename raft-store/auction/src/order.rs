@@ -1,19 +1,18 @@
-//! Orders: what becomes of a sale, from the hammer to the hand-over.
+//! The order state machine: payment and fulfilment after an auction is sold.
 //!
 //! ```text
 //!   sold --> open to the winner --Pay--> held --Settle--> settled
 //!              |                          '--Release (the seller can't deliver)--.
 //!              '--Decline, or late and End--> free <-----------------------------'
-//!                                              '--Offer--> open to the next bidder, at the most that they bid
+//!                                              '--Offer--> open to the next bidder, at their highest bid
 //! ```
 //!
-//! Who is late may still pay until the seller goes on, by `Offer` or, where nobody is next, by `End`: whichever the log has first holds.
+//! An overdue buyer can still pay until the seller sends `Offer`, or `End` if there is no next bidder. Log order
+//! decides the race.
 //!
-//! An order begins when somebody first asks something of it: until then it is what the auction says. Nothing here moves money: a `hold` is the
-//! word of whoever keeps it (`router::payments`), bound to the offer that it was made for. An offer that ends is `uncleared` until a node says
-//! that its money was paid out or given back, so that no crash in between loses a payout.
-//!
-//! Deliberately absent: the auction's own end, which no order can change, and the money.
+//! An order is stored on its first command. Until then it is derived from the auction, whose result it can never
+//! change. This module moves no money. `hold` is the payment provider's reference (`router::payments`) for one offer.
+//! An offer that has ended stays `uncleared` until a node confirms the payout or refund, so a crash cannot lose either.
 
 use crate::{
     Actor, AuctionId, Currency, EventKind, Id, Money, Outcome, Phase, Reason, Rights, Settled, Shard,
@@ -27,47 +26,47 @@ use alloc::{
     vec::Vec,
 };
 
-/// Bidders to whom an item may be offered after its winner.
+/// Maximum number of runners-up who can get a second-chance offer.
 pub const NEXT_MAX: usize = 10;
-/// Shortest and longest time to pay, ms: an hour to thirty days.
+/// Allowed payment period: one hour to thirty days.
 pub const DUE_MS: core::ops::RangeInclusive<u64> = 3_600_000..=2_592_000_000;
-/// Longest word of a hold, bytes.
+/// Maximum length of a payment hold reference, in bytes.
 pub const HOLD_MAX: usize = 200;
 
-/// What is known of a sale.
+/// The result of a sold auction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Sale {
-    /// Who sold.
+    /// The seller.
     pub seller: Id,
-    /// Who won.
+    /// The winner.
     pub buyer: Id,
-    /// At what price.
+    /// The final price.
     pub price: Money,
-    /// Of which money.
+    /// The currency.
     pub currency: Currency,
-    /// The others, the highest first, with the most that each bid.
+    /// The runners-up with their highest bids, in descending order.
     pub next: Vec<(Id, Money)>,
 }
 
-/// Where an order stands.
+/// An order's status.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Stage {
-    /// Somebody may pay.
+    /// Awaiting payment.
     Open = 1,
-    /// They have: the money is held until the seller delivers.
+    /// Paid. The money is held until the seller delivers.
     Held,
     /// Delivered and paid.
     Settled,
-    /// Nobody has it: the seller may offer it to the next.
+    /// The offer ended without a sale. The seller can offer the item to the next bidder.
     Free,
 }
 
 impl Stage {
-    /// All of them.
+    /// Every status.
     pub const ALL: [Stage; 4] = [Stage::Open, Stage::Held, Stage::Settled, Stage::Free];
 
-    /// The word for it on the wire.
+    /// The status's name in the API.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -82,80 +81,80 @@ impl Stage {
 /// One order.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Order {
-    /// Who sells.
+    /// The seller.
     pub seller: Id,
-    /// To whom it is offered, or was last.
+    /// The recipient of the current or last offer.
     pub to: Id,
-    /// For how much.
+    /// The amount to pay.
     pub amount: Money,
-    /// Of which money.
+    /// The currency.
     pub currency: Currency,
-    /// Where it stands.
+    /// The status.
     pub stage: Stage,
-    /// Which offer this is: 1 is the winner's.
+    /// The offer's number. 1 is the winner's.
     pub offer: u32,
-    /// Until when it is to be paid, wall time, ms.
+    /// The payment deadline, in Unix time.
     pub due_ms: Option<u64>,
-    /// Whoever keeps the money calls it so. Empty: buyer and seller see to it.
+    /// The payment provider's reference for the hold. Empty if buyer and seller arrange payment themselves.
     pub hold: String,
-    /// The offer has ended, and its money may still have to be paid out or given back.
+    /// Whether the offer has ended and a payout or refund may still be pending.
     pub uncleared: bool,
-    /// When it last changed, wall time, ms.
+    /// Unix time of the last change.
     pub changed_ms: u64,
-    /// To whom it may be offered next, and for how much.
+    /// The remaining runners-up, with the amount that each would be offered.
     pub next: VecDeque<(Id, Money)>,
 }
 
-/// What is asked of an order.
+/// A command on an order.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Ask {
-    /// Of which auction.
+    /// The auction that the order belongs to.
     pub auction: AuctionId,
-    /// Who asks.
+    /// The sender.
     pub actor: Actor,
-    /// Wall time by the leader's word, ms.
+    /// The leader's wall time.
     pub now_ms: u64,
-    /// What.
+    /// The requested action.
     pub step: Step,
 }
 
-/// The steps of an order.
+/// An action on an order.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// The money is there, for this offer.
+    /// Records the buyer's payment for an offer.
     Pay {
         /// Which offer was paid for.
         offer: u32,
-        /// What its keeper calls it.
+        /// The payment provider's reference for the hold.
         hold: String,
     },
-    /// They don't want it after all.
+    /// The buyer declines the offer.
     Decline,
-    /// To be paid within this time.
+    /// Sets the payment deadline.
     Due {
-        /// From now, ms.
+        /// The payment period, starting now.
         for_ms: u64,
     },
-    /// To the next bidder.
+    /// Makes a second-chance offer to the next bidder.
     Offer,
-    /// Nobody paid in time, and nobody is waited for any more.
+    /// Ends an overdue offer without making another.
     End,
-    /// Delivered.
+    /// Confirms delivery.
     Settle,
-    /// It can't be delivered: the money goes back.
+    /// The seller cannot deliver, so the buyer is refunded.
     Release,
-    /// A node's word: the money of an offer that has ended is where it belongs.
+    /// A node confirms that the payout or refund for an ended offer is complete.
     Clear {
         /// Which offer.
         offer: u32,
     },
 }
 
-/// The order after it, or why not.
+/// The updated order, or the rejection reason.
 pub type Ordered = Result<Arc<Order>, Reason>;
 
 impl Order {
-    /// As it is before anybody asked anything.
+    /// The initial order for a sale: open to the winner.
     #[must_use]
     pub fn of(sale: Sale) -> Order {
         Order {
@@ -173,13 +172,13 @@ impl Order {
         }
     }
 
-    /// Whether somebody may see it.
+    /// Whether `actor` may see the order.
     #[must_use]
     pub fn concerns(&self, actor: &Actor) -> bool {
         actor.id == self.seller || actor.id == self.to || actor.rights.has(Rights::OPERATOR)
     }
 
-    /// Whether nobody waits for its buyer any more.
+    /// Whether the offer has ended without a sale or is overdue.
     fn is_free(&self, now_ms: u64) -> bool {
         let late = self.due_ms.is_some_and(|due| due <= now_ms);
         self.stage == Stage::Free || self.stage == Stage::Open && late
@@ -194,11 +193,11 @@ impl Order {
         if !may {
             return Err(Reason::Auth);
         }
-        // Whoever moves the money may have failed after it was said: asked again, they try again.
+        // Repeats succeed without a change, so that a caller whose payout or refund failed can retry it.
         let said = match step {
             Step::Settle => self.stage == Stage::Settled,
             Step::Release => self.stage == Stage::Free && !self.hold.is_empty(),
-            // Whoever ended it: nobody has it.
+            // The result is the same whichever party ended the offer.
             Step::Decline | Step::End => self.stage == Stage::Free,
             _ => false,
         };
@@ -226,10 +225,10 @@ impl Order {
                 (self.stage, self.due_ms, self.hold) = (Stage::Open, None, String::new());
                 self.offer += 1;
             }
-            // Kept for good, or it could be paid again; but not who would have been next.
+            // A settled order is kept forever, or it could be paid again. Its runners-up are no longer needed.
             Step::Settle => (self.stage, self.next) = (Stage::Settled, VecDeque::new()),
             Step::Decline | Step::Release | Step::End => self.stage = Stage::Free,
-            // Nothing that buyer or seller see has changed.
+            // Not visible to buyer or seller, so `changed_ms` stays.
             Step::Clear { .. } => {
                 self.uncleared = false;
                 return Ok(());
@@ -256,7 +255,7 @@ impl Hashed for Order {
 }
 
 impl Auction {
-    /// What is known of its sale, if it was sold.
+    /// The sale, if the auction was sold.
     fn sale(&self) -> Option<Sale> {
         let buyer = self
             .leader
@@ -269,7 +268,7 @@ impl Auction {
                 EventKind::Raise { .. } => 0,
                 _ => continue,
             };
-            // Of a maximum the event tells only what it made of the price.
+            // For a proxy bid the event has only the resulting price, so look up the maximum.
             let maximum = self.maxima.binary_search_by_key(&event.seq, |maximum| maximum.seq);
             let named = maximum.map_or(shown, |at| self.maxima[at].amount);
             if let Some(who) = event.actor.as_ref().filter(|who| *who != buyer) {
@@ -293,7 +292,7 @@ impl Auction {
 }
 
 impl Shard {
-    /// What is known of an auction's sale. `None`: it isn't sold, or isn't in memory.
+    /// An auction's sale. `None` if it was not sold or is not in memory.
     #[must_use]
     pub fn sale(&self, auction: &AuctionId) -> Option<Sale> {
         self.get(auction)?.sale()
@@ -301,23 +300,23 @@ impl Shard {
 }
 
 impl Settled {
-    /// What is known of its sale, if it was sold.
+    /// The sale, if the auction was sold.
     #[must_use]
     pub fn sale(&self) -> Option<Sale> {
         self.auction.sale()
     }
 }
 
-/// All orders of a shard of which anything was asked.
+/// A shard's orders that have received at least one command.
 #[derive(Clone, Debug, Default)]
 pub struct Orders {
     all: Kept<Order>,
-    /// Asked for every few seconds, and few among all that ever were.
+    /// An index, because these are polled every few seconds and are a small share of all orders.
     uncleared: BTreeSet<AuctionId>,
 }
 
 impl Orders {
-    /// Those of a snapshot.
+    /// Restores the orders from a snapshot.
     #[must_use]
     pub fn of(orders: Vec<(AuctionId, Order)>) -> Orders {
         let uncleared = orders.iter().filter(|(_, order)| order.uncleared);
@@ -327,24 +326,24 @@ impl Orders {
         }
     }
 
-    /// One of them.
+    /// The stored order for an auction.
     #[must_use]
     pub fn get(&self, auction: &AuctionId) -> Option<&Arc<Order>> {
         self.all.get(auction)
     }
 
-    /// All, in order of auction.
+    /// All stored orders, by auction id.
     pub fn iter(&self) -> impl Iterator<Item = (&AuctionId, &Order)> {
         self.all.iter().map(|(auction, order)| (auction, &**order))
     }
 
-    /// Those whose money may still have to move.
+    /// The orders whose payout or refund may be pending.
     pub fn uncleared(&self) -> impl Iterator<Item = (AuctionId, Arc<Order>)> {
         let with_order = |auction: &AuctionId| Some((auction.clone(), self.get(auction)?.clone()));
         self.uncleared.iter().filter_map(with_order)
     }
 
-    /// Does what is asked. `sale_of`: of an auction that was sold.
+    /// Applies an order command. `sale_of` supplies the sale if the order is not stored yet.
     pub fn apply(&mut self, ask: &Ask, sale_of: impl Fn(&AuctionId) -> Option<Sale>) -> Ordered {
         let known = self.all.get(&ask.auction).map(|order| (**order).clone());
         let known = known.or_else(|| sale_of(&ask.auction).map(Order::of));
@@ -360,7 +359,7 @@ impl Orders {
         Ok(order)
     }
 
-    /// A fingerprint of them all; zero if there is none.
+    /// The checksum of all orders. Zero if there are none.
     #[must_use]
     pub fn digest(&self) -> [u8; 32] {
         self.all.digest()
@@ -394,7 +393,7 @@ mod tests {
         Step::Pay { offer, hold }
     }
 
-    /// Steps as (at, who, step, refusal); the order after them.
+    /// Applies steps of (time, actor, action, expected rejection) and returns the final order.
     fn check(steps: &[(u64, &str, Step, Option<Reason>)]) -> Order {
         let mut orders = Orders::default();
         for (n, (now_ms, who, step, expect)) in steps.iter().enumerate() {
@@ -416,7 +415,7 @@ mod tests {
             assert_eq!(told.err(), *expect, "step {n}: {step:?} by {who}");
             let changed = orders.get(&id("lot")) != was.as_ref();
             assert_eq!(before != orders.digest(), changed, "step {n} and the digest");
-            // What is asked again after it was done changes nothing, nor does a refusal.
+            // Neither a repeated action nor a rejected one changes the order.
             let again = n > 0 && steps[n - 1].2 == *step && steps[n - 1].3.is_none();
             assert_eq!(changed, expect.is_none() && !again, "step {n}");
             let all = orders.iter().map(|(auction, order)| (auction.clone(), order.clone()));
@@ -453,7 +452,7 @@ mod tests {
     #[test]
     fn an_offer_that_ended_is_uncleared_until_a_node_says_otherwise() {
         let clear = |offer| Step::Clear { offer };
-        // a step | whether money may have to move after it
+        // step | expected `uncleared` after it
         let (steps, uncleared): (Vec<_>, Vec<_>) = [
             ((1, "ann", pay(1), None), false),
             ((2, "sel", Step::Release, None), true),

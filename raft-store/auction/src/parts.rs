@@ -1,8 +1,7 @@
-//! A shard as plain values, and back: what a snapshot holds.
+//! A shard's snapshot as plain values, and conversion in both directions.
 //!
-//! The encoding lies elsewhere (`raft-store`); here is only *what* must be kept. Everything that can be derived (indexes,
-//! counts, sums, the newest hash) isn't in the parts but made again by `from_parts`, so that a snapshot can't contradict
-//! itself. A round trip keeps the digest.
+//! `raft-store` does the encoding. Derived state (indexes, counts, sums, the latest hash) is omitted and rebuilt by
+//! `from_parts`, so it cannot disagree with the rest of the snapshot. A round trip preserves the digest.
 
 use crate::{
     AuctionId, BodyHash, Cold, Definition, Event, Hold, Id, Limits, Money, Office, Phase, RULES_VERSION, Reason, Shard,
@@ -18,47 +17,47 @@ use crate::{
 use alloc::boxed::Box;
 use alloc::{sync::Arc, vec::Vec};
 
-/// All of a shard, as plain values: what a snapshot holds.
+/// A snapshot of one shard.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Parts {
-    /// The office whose entries follow.
+    /// The current leader epoch.
     pub office: Office,
-    /// The number of its newest applied entry.
+    /// The sequence number of that epoch's last applied entry.
     pub n: u64,
-    /// The newest stamp.
+    /// The current shard time.
     pub top: Stamp,
-    /// Stamps that had to be clamped (must stay 0).
+    /// The number of timestamps that had to be clamped. Must stay 0.
     pub clamped: u64,
-    /// Holds that some auction's watermark has not passed yet, oldest first.
+    /// Clock stalls that some auction's watermark has not passed yet, oldest first.
     pub holds: Vec<Hold>,
-    /// The number of the first of them (holds are counted from 0 over the shard's life).
+    /// The number of the first stall in `holds`. Stalls are numbered from 0 over the shard's lifetime.
     pub hold_first: u64,
-    /// The auctions that may still change, then the settled ones by number.
+    /// The auctions that can still change, then the finalized ones by number.
     pub auctions: Vec<AuctionParts>,
-    /// The rules that auctions go live with.
+    /// The rules version for auctions that go live.
     pub rules: u32,
-    /// The settled auctions that aren't among `auctions`: whoever made the parts keeps them elsewhere.
+    /// The finalized auctions that are not in `auctions`. The caller stores them separately.
     pub cold: Cold,
 }
 
-/// One auction, as plain values.
+/// A snapshot of one auction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AuctionParts {
     /// The auction.
     pub id: AuctionId,
     /// Version of definition and schedule.
     pub version: u32,
-    /// What is sold, with the reserve.
+    /// The definition, including the reserve.
     pub definition: Definition,
-    /// Where in its life.
+    /// The lifecycle phase.
     pub phase: Phase,
     /// Wall time of a scheduled start, unix ms.
     pub start_wall_ms: Option<u64>,
     /// Visible price.
     pub price: Money,
-    /// Who leads.
+    /// The leading bidder.
     pub leader: Option<Id>,
-    /// The leader's hidden maximum (0: nobody leads).
+    /// The leading bidder's hidden maximum, or 0 before the first bid.
     pub maximum: Money,
     /// Accepted bids.
     pub bids: u64,
@@ -66,69 +65,69 @@ pub struct AuctionParts {
     pub extensions: u32,
     /// When it went live.
     pub live_at: Stamp,
-    /// The deadline; while paused the one it had.
+    /// The deadline. While paused, the deadline from before the pause.
     pub ends_at: Option<Stamp>,
-    /// Since when it is paused.
+    /// When the current pause began.
     pub paused_at: Option<Stamp>,
     /// When a timed pause ends.
     pub until: Option<Stamp>,
-    /// It is paused because the stream is gone.
+    /// Whether the pause is due to the stream being down.
     pub paused_by_stream: bool,
-    /// The seller's stream.
+    /// The seller's stream: (node, stream id).
     pub stream: Option<(u64, Id)>,
-    /// The stream was up and went.
+    /// Whether the stream was up and then went down.
     pub stream_gone: bool,
-    /// The watermark, if it lies below the shard's `top`.
+    /// The watermark, if it is below the shard's `top`.
     pub behind: Option<Stamp>,
-    /// The number of the first hold that it has not taken yet.
+    /// The number of the first clock stall that it has not processed.
     pub hold_next: u64,
-    /// Its log.
+    /// Its event log.
     pub events: Vec<Arc<Event>>,
-    /// Remembered command ids, in order of (actor, id).
+    /// The idempotency table, sorted by (actor, id).
     pub once: Vec<OnceParts>,
-    /// The rules that it went live with.
+    /// The rules version that it went live with.
     pub rules: u32,
-    /// Its number among the shard's settled auctions, if it is one.
+    /// Its number in the shard's finalization order, if it is finalized.
     pub settled: Option<u64>,
     /// An operator paused it.
     pub frozen: bool,
-    /// Why it was called off.
+    /// The cancellation reason.
     pub cancel_reason: Option<Box<str>>,
-    /// Of whom something is said as a bidder, in order of id: by the seller, then by staff.
+    /// Bidder approval status, by id. A staff ban follows the status that the seller set for the same bidder.
     pub bidders: Vec<(Id, Standing)>,
-    /// Every sealed maximum, in order.
+    /// Every proxy bid that has a commitment in the log, in event order.
     pub maxima: Vec<Maximum>,
 }
 
-/// One remembered command id.
+/// One idempotency record.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OnceParts {
-    /// Who sent it.
+    /// The sender.
     pub actor: Id,
     /// The command's id.
     pub id: Id,
-    /// What it is bound to.
+    /// The hash of the command's body.
     pub body: BodyHash,
     /// `None`: accepted.
     pub refused: Option<Reason>,
-    /// The version that it made or saw.
+    /// The auction version that the command produced or saw.
     pub seq: u64,
-    /// When it was judged.
+    /// When the command was executed.
     pub ct: Stamp,
-    /// Price told.
+    /// The price in the verdict.
     pub price: Money,
-    /// Least next bid told.
+    /// The minimum next bid in the verdict.
     pub least: Money,
-    /// Phase told.
+    /// The phase in the verdict.
     pub phase: Phase,
 }
 
-/// Why parts make no shard.
+/// Why a snapshot is invalid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BadParts(pub &'static str);
 
 impl Parts {
-    /// Brings into order what has none in memory, so that equal states are equal parts.
+    /// Sorts the collections that are unordered in memory, so that equal states give equal snapshots.
     pub fn arrange(&mut self) {
         for auction in &mut self.auctions {
             auction.arrange();
@@ -144,7 +143,7 @@ impl AuctionParts {
 }
 
 impl Shard {
-    /// The whole state as plain values.
+    /// Takes a snapshot in canonical order.
     #[must_use]
     pub fn parts(&self) -> Parts {
         let mut parts = self.loose_parts();
@@ -152,7 +151,8 @@ impl Shard {
         parts
     }
 
-    /// The same, to be arranged later: bidders wait for whoever takes them, and a busy auction remembers a hundred thousand ids.
+    /// Takes an unsorted snapshot, for `Parts::arrange` to sort later. Bids wait during the snapshot, and a busy
+    /// auction can have a hundred thousand idempotency records.
     #[must_use]
     pub fn loose_parts(&self) -> Parts {
         Parts {
@@ -173,10 +173,10 @@ impl Shard {
         }
     }
 
-    /// The shard that `parts` describe.
+    /// Restores a shard from a snapshot.
     ///
     /// # Errors
-    /// When parts contradict each other (an id twice, a gap in a log), or name rules that this code doesn't know.
+    /// If the snapshot is inconsistent (a duplicate id, a gap in a log) or has an unsupported rules version.
     pub fn from_parts(limits: Limits, parts: Parts) -> Result<Shard, BadParts> {
         if parts.auctions.iter().any(|a| a.rules > RULES_VERSION) || parts.rules > RULES_VERSION {
             return Err(BadParts("newer rules than this build knows"));

@@ -1,20 +1,20 @@
-//! People: accounts and their sessions, as a shard keeps them.
+//! User accounts and their sessions, as replicated by a shard.
 //!
-//! An account lives in the shard of its id, which is made of who vouches for the person and by what name (`issuer`, `subject`): so
-//! whoever signs in is found without a directory. `People::apply` is as pure as the auctions' `apply`: when something happens is
-//! an argument.
+//! An account's id is derived from its identity provider and subject (`issuer`, `subject`) and selects its shard, so
+//! sign-in needs no directory. `People::apply` is deterministic: the time is an argument.
+//!
+//! Sessions use refresh token rotation with reuse detection. A `turn` is a token's generation:
 //!
 //! ```text
-//!   SignIn --> session, turn 0 --Turn{0}--> turn 1 --Turn{1}--> turn 2 …      each turn is one refresh token
+//!   SignIn --> session, turn 0 --Turn{0}--> turn 1 --Turn{1}--> turn 2 …      one refresh token per turn
 //!                                             |
-//!                      Turn{0} again: soon --> turn 1 once more (its answer was lost)
-//!                                     later -> somebody has copied it: the session ends
+//!                      Turn{0} again: soon --> turn 1 again (the response was lost)
+//!                                     later -> the token was copied: the session is revoked
 //! ```
 //!
-//! **Why a turn is a number.** A refresh token is signed by the cluster and says (account, session, turn), so nothing secret has to lie
-//! in a log, and whoever reads a log or a backup can't sign in with it.
-//!
-//! Deliberately absent: signatures and providers (the edge's), names shown to others (they travel in tokens), passwords (there are none).
+//! A refresh token is (account, session, turn), signed by the cluster. The shard stores only the counter, so a log or
+//! backup is not enough to sign in. The edge handles signatures and identity providers, display names reach other users
+//! in tokens, and there are no passwords.
 
 mod link;
 mod push;
@@ -36,62 +36,62 @@ use alloc::{
 };
 use sha2::{Digest, Sha256};
 
-/// Auctions that an account remembers; the oldest go first.
+/// Maximum number of related auctions per account. The oldest is evicted first.
 pub const LOTS_MAX: usize = 500;
-/// Longest issuer, subject, name, device and reason, bytes.
+/// Maximum length in bytes of an issuer, subject, name, device or reason.
 pub const TEXT_MAX: usize = 512;
 
-/// What somebody with an account may, unless operators say otherwise.
+/// An account's default rights.
 pub const USUAL: Rights = Rights::MEMBER.and(Rights::BIDDER).and(Rights::SELLER);
 
-/// Somebody who signed in by a provider.
+/// The account of a user who signed in through an identity provider.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Person {
-    /// Made of issuer and subject.
+    /// Derived from issuer and subject.
     pub id: Id,
-    /// Who vouches for them. Empty: erased.
+    /// The identity provider. Empty if the account was erased.
     pub issuer: String,
-    /// Their name there; stable, and nobody else's.
+    /// The user's stable, unique id at the provider.
     pub subject: String,
-    /// How they want to be called.
+    /// The display name.
     pub name: String,
-    /// Wall time, ms.
+    /// Unix time at which the account was created.
     pub since_ms: u64,
-    /// What they may: `USUAL` at first. Whoever may neither bid nor sell is a viewer.
+    /// The user's rights, initially `USUAL`. A user who can neither bid nor sell is a viewer.
     pub rights: Rights,
-    /// Shut out, and why.
+    /// The ban reason, if the user is banned.
     pub blocked: Option<String>,
-    /// Where they are signed in.
+    /// The user's sessions, by id.
     pub sessions: BTreeMap<Id, Session>,
-    /// Auctions that have to do with them.
+    /// Auctions that the user watches, bids in or sells in.
     pub lots: BTreeMap<Id, Lot>,
-    /// This is no account, only another way to sign in to that one.
+    /// If set, this record is only an alias that points to that account.
     pub leads: Option<Id>,
-    /// Other ways to sign in to this one.
+    /// Other identities that can sign in to this account.
     pub linked: BTreeMap<Id, Linked>,
-    /// A short name of theirs alone: where it is kept.
+    /// The id of the record for the user's handle, a unique short name.
     pub handle: Option<Id>,
 }
 
-/// What an auction has to do with somebody.
+/// A user's relation to one auction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Lot {
-    /// All of it.
+    /// The kinds of relation.
     pub ties: Ties,
-    /// Since when, wall time, ms.
+    /// Unix time at which the first relation was added.
     pub since_ms: u64,
 }
 
-/// A set of ties, as bits.
+/// A bit set of relations between a user and an auction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Ties(pub u8);
 
 impl Ties {
-    /// They want to hear of it.
+    /// The auction is on the user's watchlist.
     pub const WATCHES: Ties = Ties(1);
-    /// They bid.
+    /// The user has bid.
     pub const BIDS: Ties = Ties(1 << 1);
-    /// They sell.
+    /// The user is the seller.
     pub const SELLS: Ties = Ties(1 << 2);
 
     /// Whether any of `other` is in `self`.
@@ -101,97 +101,97 @@ impl Ties {
     }
 }
 
-/// What is asked of an account.
+/// A command on an account.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Ask {
-    /// Whose.
+    /// The account's id.
     pub person: Id,
-    /// Wall time by the leader's word, ms.
+    /// The leader's wall time.
     pub now_ms: u64,
-    /// What.
+    /// The operation.
     pub wish: Wish,
 }
 
-/// The kinds of asks.
+/// An operation on an account.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Wish {
-    /// To be seen; never logged.
+    /// Reads the account. Never written to the log.
     Look,
-    /// A provider has just vouched for them. Makes the account the first time.
+    /// Opens a session for a user whom a provider has authenticated. Creates the account on first sign-in.
     SignIn {
-        /// Who vouched.
+        /// The identity provider.
         issuer: String,
-        /// For whom.
+        /// The user's id at the provider.
         subject: String,
-        /// A name to begin with.
+        /// The initial display name.
         name: String,
-        /// The new session. Asked again with the same one: the same answer.
+        /// The new session's id. A retry with the same id is idempotent.
         session: Id,
-        /// What it is, for people.
+        /// A human-readable description of the device.
         device: String,
-        /// How long it lasts unused, ms.
+        /// The session's idle timeout.
         lasts_ms: u64,
     },
-    /// The session's next turn, by whoever has this one.
+    /// Rotates a session's refresh token.
     Turn {
-        /// Which session.
+        /// The session.
         session: Id,
-        /// The turn that is held.
+        /// The generation of the presented token.
         turn: u32,
-        /// How long it lasts unused from now on, ms.
+        /// The idle timeout from now on.
         lasts_ms: u64,
     },
     /// Ends one session, or all.
     SignOut {
-        /// Which; none: all.
+        /// The session to end, or `None` for all.
         session: Option<Id>,
     },
-    /// Another name.
+    /// Changes the display name.
     Rename {
-        /// That.
+        /// The new name.
         name: String,
     },
-    /// What they may (an operator's word).
+    /// Sets the user's rights (operators only).
     Grant {
-        /// All of it. Whoever has an account is a member all the same.
+        /// The complete set. `MEMBER` is always added.
         rights: Rights,
     },
-    /// Shuts them out, or lets them in again (an operator's word).
+    /// Bans or unbans the user (operators only).
     Block {
-        /// Why; none: they are welcome.
+        /// The ban reason. `None` lifts the ban.
         reason: Option<String>,
     },
-    /// Forgets them. What protects others stays: a block, and what they may no longer do.
+    /// Erases the user's data. A ban and revoked rights are kept, to protect other users.
     Erase,
-    /// An auction has to do with them, or no longer.
+    /// Updates the user's relations to an auction.
     Note {
-        /// Which.
+        /// The auction.
         auction: Id,
-        /// What is so from now on.
+        /// Relations to add.
         add: Ties,
-        /// What isn't any more.
+        /// Relations to remove.
         drop: Ties,
     },
-    /// About other ways to sign in to it.
+    /// An operation on linked identities.
     Link(Link),
-    /// Where a session hears of things from now on; none: nowhere.
+    /// Sets or removes a session's Web Push subscription.
     Push {
-        /// Which session.
+        /// The session.
         session: Id,
-        /// There.
+        /// The subscription. `None` removes it.
         to: Option<Push>,
     },
 }
 
 impl Wish {
-    /// Whether it is of those that accounts had from the first.
+    /// Whether the first version of accounts already supported this operation.
     #[must_use]
     pub fn is_first(&self) -> bool {
         !matches!(self, Wish::Note { .. } | Wish::Link(_) | Wish::Push { .. })
     }
 }
 
-/// Why something isn't so.
+/// Why an account command was rejected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Refusal {
@@ -199,20 +199,20 @@ pub enum Refusal {
     NoSuch = 1,
     /// The session has ended.
     Ended,
-    /// That turn was used long ago: the session has ended now, for all who hold it.
+    /// A stale refresh token was presented. The session is now revoked for every holder.
     Reused,
-    /// They are shut out.
+    /// The user is banned.
     Blocked,
-    /// A text is too long.
+    /// A string exceeds its length limit.
     TooLong,
-    /// That identity has an account of its own, or signs in to another.
+    /// The identity has its own account or is linked to another.
     Taken,
-    /// There are as many identities as there may be.
+    /// The account has the maximum number of linked identities.
     TooMany,
 }
 
 impl Refusal {
-    /// All of them.
+    /// Every rejection reason.
     pub const ALL: [Refusal; 7] = [
         Refusal::NoSuch,
         Refusal::Ended,
@@ -224,7 +224,7 @@ impl Refusal {
     ];
 }
 
-/// The account after it, or why not.
+/// The updated account, or the rejection reason.
 pub type Told = Result<Arc<Person>, Refusal>;
 
 impl Person {
@@ -240,7 +240,7 @@ impl Person {
         }
         match wish {
             Wish::Look => {}
-            // The answer says where to.
+            // An alias: the response's `leads` names the account to sign in to.
             Wish::SignIn { .. } if self.leads.is_some() => {}
             Wish::SignIn {
                 issuer,
@@ -250,7 +250,7 @@ impl Person {
                 device,
                 lasts_ms,
             } => {
-                // The first time, or the first since they were forgotten.
+                // The first sign-in, or the first since the account was erased.
                 if self.issuer.is_empty() {
                     (self.name, self.since_ms) = (name.clone(), now);
                 }
@@ -275,7 +275,7 @@ impl Person {
             Wish::Erase => {
                 self.forget_links();
                 let (blocked, linked) = (self.blocked.take(), core::mem::take(&mut self.linked));
-                // Offices go, and what was taken away doesn't come back.
+                // Staff roles are dropped, and revoked rights stay revoked.
                 let rights = Rights(self.rights.0 & USUAL.0);
                 *self = Person::new(&self.id, self.since_ms);
                 (self.blocked, self.linked, self.rights) = (blocked, linked, rights);
@@ -321,7 +321,7 @@ impl Person {
         self.lots.insert(auction.clone(), Lot { ties, since_ms });
     }
 
-    /// Nothing is left that anybody needs.
+    /// Whether the record holds nothing worth keeping.
     fn is_gone(&self) -> bool {
         self.issuer.is_empty() && self.blocked.is_none() && self.leads.is_none() && self.rights == USUAL
     }
@@ -406,12 +406,12 @@ impl Wish {
 #[derive(Clone, Debug, Default)]
 pub struct People {
     all: Kept<Person>,
-    /// Those who hear of things while they are away: an index of `all`.
+    /// An index of the accounts in `all` that have a push subscription.
     listening: BTreeSet<Id>,
 }
 
 impl People {
-    /// Those of a snapshot.
+    /// Restores the accounts from a snapshot.
     #[must_use]
     pub fn of(people: Vec<Person>) -> People {
         let listening = people.iter().filter(|person| person.listens());
@@ -420,23 +420,23 @@ impl People {
         People { all, listening }
     }
 
-    /// One of them.
+    /// Looks up an account.
     #[must_use]
     pub fn get(&self, id: &Id) -> Option<&Arc<Person>> {
         self.all.get(id)
     }
 
-    /// All, in order of id.
+    /// All accounts, by id.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Person>> {
         self.all.iter().map(|(_, person)| person)
     }
 
-    /// Those who hear of things while they are away.
+    /// The accounts that have a push subscription.
     pub fn listening(&self) -> impl Iterator<Item = &Arc<Person>> {
         self.listening.iter().filter_map(|id| self.all.get(id))
     }
 
-    /// Does what is asked. Total: what can't be is a refusal.
+    /// Applies an account command.
     pub fn apply(&mut self, ask: &Ask) -> Told {
         if !ask.wish.fits() {
             return Err(Refusal::TooLong);
@@ -456,13 +456,13 @@ impl People {
         if person.is_gone() {
             self.all.remove(&ask.person);
         } else {
-            // Also where it was refused: a session may have ended by it.
+            // Stored even after a rejection, which may have revoked a session.
             self.all.put(ask.person.clone(), person.clone());
         }
         done.map(|()| person)
     }
 
-    /// A fingerprint of all accounts; zero if there is none.
+    /// The checksum of all accounts. Zero if there are none.
     #[must_use]
     pub fn digest(&self) -> [u8; 32] {
         self.all.digest()
@@ -508,7 +508,7 @@ mod tests {
         })
     }
 
-    /// Turns that are asked for, as (ms, turn), and what each is told: the turn that is good then.
+    /// Runs rotations of (time, presented generation, expected current generation or rejection).
     fn check(asks: &[(u64, u32, Result<u32, Refusal>)]) {
         let mut people = People::default();
         ask(&mut people, 0, sign_in("s")).unwrap();
@@ -522,7 +522,7 @@ mod tests {
     fn a_turn_is_taken_once_but_for_a_lost_answer() {
         check(&[(10, 0, Ok(1)), (20, 1, Ok(2)), (30, 2, Ok(3))]);
         check(&[(10, 0, Ok(1)), (10 + AGAIN_MS, 0, Ok(1)), (50_000, 1, Ok(2))]);
-        // Whoever copied it and whoever owns it: neither goes on.
+        // Reuse revokes the session for both the thief and the owner.
         check(&[
             (10, 0, Ok(1)),
             (11 + AGAIN_MS, 0, Err(Refusal::Reused)),
@@ -564,7 +564,7 @@ mod tests {
         let left = people.get(&id("m-ann")).unwrap();
         assert_eq!((left.name.as_str(), left.subject.as_str()), ("", ""));
         assert_eq!(ask(&mut people, 4, sign_in("t")), Err(Refusal::Blocked));
-        // Let in again, nobody is left to be remembered.
+        // Once the ban is lifted, the erased record is removed.
         ask(&mut people, 5, Wish::Block { reason: None }).unwrap();
         assert!(people.get(&id("m-ann")).is_none());
     }
@@ -582,7 +582,7 @@ mod tests {
         assert_eq!((forgotten.rights, forgotten.name.as_str()), (seller, ""));
         let again = ask(&mut people, 3, sign_in("t")).unwrap();
         assert_eq!((again.rights, again.name.as_str(), again.since_ms), (seller, "Ann", 3));
-        // Once all is given back, nobody is left to be remembered.
+        // With default rights restored, erasing removes the record.
         ask(&mut people, 4, grant(USUAL)).unwrap();
         ask(&mut people, 5, Wish::Erase).unwrap();
         assert!(people.get(&id("m-ann")).is_none());

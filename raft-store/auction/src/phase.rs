@@ -1,4 +1,4 @@
-//! The lifecycle and the guard, as one table: which command each phase takes, and what it answers to the others.
+//! The auction lifecycle as a table: which commands each phase accepts, and the rejection reason for the others.
 //!
 //! ```text
 //!   draft --schedule--> scheduled --start--> live <--pause, resume--> paused
@@ -6,17 +6,17 @@
 //!     '----cancel------> closed <-------- deadline, cancel <---- cancel '
 //! ```
 //!
-//! A draft that is deleted is closed, too, and nothing is left of it but its id: whoever asks for it is told that there is none
-//! (`Definition::is_deleted`). The id stays taken, so that a copy of an old command brings nothing back, and nobody else comes to what lies
-//! under it elsewhere.
+//! A deleted draft is closed and becomes a tombstone that reads report as not found (`Definition::is_deleted`). Its id
+//! stays taken, so a retried command cannot recreate it and another seller cannot reach data stored elsewhere under
+//! that id.
 //!
-//! The guard: what isn't live refuses to be joined or bid on. Streams may come and go in any phase (a seller looks at
-//! the own picture before the start, and says goodbye after the end); outside the live time that is no event. By rules that
-//! let auctions settle, none comes any more once an auction is over (`cold`).
+//! Only a live auction accepts bids. Streams can start and stop in any phase, because sellers preview their video
+//! before the start and stay on after the close. That emits an event only while the auction is live or paused. From
+//! rules version 2, a closed auction accepts no new stream, so that it can be finalized (`cold`).
 
 use crate::{Action, Phase, Reason};
 
-/// What a command asks, without its arguments.
+/// The kind of a command, without its arguments.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[allow(missing_docs)] // each is an `Action` of the same name
 pub enum Verb {
@@ -34,13 +34,13 @@ pub enum Verb {
     StreamDown,
     AskIn,
     Stand,
-    /// A `Pause` by an operator who isn't its seller: it may come on top of the seller's.
+    /// A `Pause` by an operator who is not the seller. It can override an existing pause.
     Freeze,
     Delete,
 }
 
 impl Verb {
-    /// Every verb, in order of the table.
+    /// Every command kind, in the row order of the phase table.
     pub const ALL: [Verb; 16] = [
         Verb::Create,
         Verb::Edit,
@@ -62,7 +62,7 @@ impl Verb {
 }
 
 impl Action {
-    /// What it asks, whoever asks it.
+    /// The command kind, regardless of the actor.
     #[must_use]
     pub fn verb(&self) -> Verb {
         match self {
@@ -87,14 +87,14 @@ impl Action {
 
 /// Allowed.
 const OK: Option<Reason> = None;
-/// Refused.
+/// Rejected.
 const fn no(reason: Reason) -> Option<Reason> {
     Some(reason)
 }
 
 use Reason::{Closed, NotOpen, Paused, Taken, WrongPhase};
 
-/// One row a verb (in order of `Verb::ALL`), one column a phase.
+/// One row per command kind (in the order of `Verb::ALL`), one column per phase.
 #[rustfmt::skip]
 const TABLE: [[Option<Reason>; 5]; 16] = [
     //              draft            scheduled        live             paused           closed
@@ -116,20 +116,20 @@ const TABLE: [[Option<Reason>; 5]; 16] = [
     /* delete    */ [OK,             no(WrongPhase),  no(WrongPhase),  no(WrongPhase),  no(Closed)],
 ];
 
-/// What is no command, but asked all the same.
+/// A kind of access that is not an auction command but also depends on the phase.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Door {
-    /// To send pictures, or to see one's own.
+    /// Publishing a stream, or previewing one's own.
     Publish,
-    /// To see somebody else's.
+    /// Watching another user's stream.
     Watch,
-    /// To add pictures and films of the item.
+    /// Uploading item images and videos.
     Goods,
-    /// To make rules for its chat.
+    /// Changing the chat moderation settings.
     House,
 }
 
-/// One row a door, the columns as above.
+/// One row per `Door`, with the same columns as `TABLE`.
 #[rustfmt::skip]
 const DOORS: [[Option<Reason>; 5]; 4] = [
     /* publish   */ [OK,             OK,              OK,              OK,              no(Closed)],
@@ -148,18 +148,18 @@ fn column(phase: Phase) -> usize {
     }
 }
 
-/// Whether a phase takes a verb.
+/// Checks that `phase` accepts this kind of command.
 ///
 /// # Errors
-/// The reason of the refusal.
+/// The rejection reason.
 pub fn guard(phase: Phase, verb: Verb) -> Result<(), Reason> {
     TABLE[verb as usize][column(phase)].map_or(Ok(()), Err)
 }
 
-/// Whether a phase lets somebody through a door.
+/// Checks that `phase` allows this kind of access.
 ///
 /// # Errors
-/// The reason of the refusal.
+/// The rejection reason.
 pub fn enter(phase: Phase, door: Door) -> Result<(), Reason> {
     DOORS[door as usize][column(phase)].map_or(Ok(()), Err)
 }

@@ -1,40 +1,40 @@
-//! Known mistakes, planted by tests to show that each is caught by the check that it is for.
+//! Injected bugs (mutants), which tests enable to prove that the matching check catches each one.
 //!
-//! They are the reference model's, as far as they concern `apply`, and a few that only a whole cluster can be seen to
-//! make. Outside of tests and simulations (feature `plant`) `has` is `false` to the compiler, and nothing of them is left.
+//! They are the reference model's mutants of `apply`, plus a few that only show in a whole cluster. Outside tests and
+//! simulations (feature `plant`), `has` is constant `false` and the mutants are compiled out.
 
-/// Known mistakes that tests plant, to show that they are caught.
+/// A deliberately injected bug.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Plant {
-    /// An entry that doesn't follow is applied all the same.
+    /// An entry from another epoch or out of sequence is applied anyway.
     NoVoid,
-    /// Timers are anchored at the entry's `at`.
+    /// Timers fire at the entry's `at` instead of their due time.
     CloseAtNow,
-    /// A beat ignores `behind`.
+    /// Watermarks ignore `behind`.
     NowForAll,
-    /// A logged refusal over the bound is forgotten and its id judged anew.
+    /// A logged rejection over the limit is evicted, so its id can be executed again.
     RefusalsEvict,
-    /// The bound on logged refusals is a bidder's over all auctions, and the oldest anywhere is forgotten.
+    /// The rejection limit applies per bidder across all auctions, and evicts from any of them.
     RefusalsPerBidder,
     /// Timers run after the command on a tie.
     CommandFirst,
-    /// Holds come before what else is at their stamp.
+    /// A clock stall comes before other events with the same time.
     HoldFirst,
     /// Timers fire 150 ms before they are due.
     TimerEarly,
-    /// A command that was judged before is judged again.
+    /// A duplicate command is executed again.
     Twice,
-    /// Nobody asks how long ago a command was first sent.
+    /// A command's `first_sent` time is ignored.
     NeverTooOld,
-    /// A refusal is forgotten when half its time is over.
+    /// A rejection expires after half its retention time.
     ForgetsEarly,
 }
 
-/// The plant that every shard of this process makes: its number and one, or 0.
+/// The mutant enabled for every shard in this process: its discriminant plus one, or 0 for none.
 #[cfg(feature = "plant")]
 static SOWN: core::sync::atomic::AtomicU8 = core::sync::atomic::AtomicU8::new(0);
 
-/// Has every shard of this process make a mistake, by its name in a simulation. False: there is no such plant.
+/// Enables a mutant, by its simulation name, for every shard in this process. Returns false for an unknown name.
 #[cfg(feature = "plant")]
 pub fn sow(name: &str) -> bool {
     let plant = match name {
@@ -51,7 +51,7 @@ pub fn sow(name: &str) -> bool {
     true
 }
 
-/// The plants in force: none, outside of tests.
+/// The enabled mutants. Always empty in production builds.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Plants {
     #[cfg(test)]

@@ -1,7 +1,7 @@
-//! What others may ask of a shard's state: the leader's door, the proposer's clock, readers of auctions and events.
+//! Read-only queries on a shard, for the leader's admission control, the proposer's timers and API reads.
 //!
-//! Nothing here changes anything. All of it is what was *applied*; what waits in lanes or in flight is the asker's to
-//! know. Cost: a look-up by hash, or an index's first entry; only `views` and `count` walk.
+//! Results reflect applied entries only. The caller must account for queued and in-flight commands. Most queries are
+//! one hash or index lookup. `count` and those that list auctions scan the shard.
 
 use crate::{
     AuctionId, AuctionView, BodyHash, Command, Event, Id, Known, Office, Phase, Reason, Shard, Stamp, Verdict,
@@ -15,25 +15,25 @@ use crate::{
 use alloc::{sync::Arc, vec::Vec};
 
 impl Shard {
-    /// The newest stamp judged or promised: the shard's now.
+    /// The current shard time: the highest timestamp applied.
     #[must_use]
     pub fn top(&self) -> Stamp {
         self.top
     }
 
-    /// The office whose entries are being applied.
+    /// The current leader epoch.
     #[must_use]
     pub fn office(&self) -> Office {
         self.office
     }
 
-    /// The number that the next entry of this office must have.
+    /// The sequence number that the next entry of this epoch must have.
     #[must_use]
     pub fn next_n(&self) -> u64 {
         self.n.saturating_add(1)
     }
 
-    /// How many stamps had to be clamped. Must stay 0.
+    /// The number of timestamps that had to be clamped. Must stay 0.
     #[must_use]
     pub fn clamped(&self) -> u64 {
         self.clamped
@@ -45,7 +45,7 @@ impl Shard {
         self.timers.first().map(|timer| timer.0)
     }
 
-    /// Whether a timer is due after `after` (`None`: at any time before, too) and by `upto`.
+    /// Whether a timer is due in `(after, upto]`. `None` means no lower bound.
     #[must_use]
     pub fn due_within(&self, after: Option<Stamp>, upto: Stamp) -> bool {
         let from = after.map_or(Stamp(0), |after| after.plus(1));
@@ -64,13 +64,13 @@ impl Shard {
         self.get(auction)?.due()
     }
 
-    /// An auction's watermark; of an unknown auction the shard's `top`.
+    /// An auction's watermark, or the shard's `top` for an unknown auction.
     #[must_use]
     pub fn watermark(&self, auction: &AuctionId) -> Stamp {
         self.slot(auction).map_or(self.top, |slot| self.watermark_of(slot))
     }
 
-    /// The auctions whose watermark is below `base` (at most `top`): a new office lists them in `behind`.
+    /// The auctions whose watermark is below `base` (at most `top`). A new leader epoch lists them in `behind`.
     pub fn below(&self, base: Stamp) -> impl Iterator<Item = (AuctionId, Stamp)> + '_ {
         let lagging = self.lagging.iter().map(|&slot| &self.auctions[slot]);
         lagging
@@ -78,7 +78,7 @@ impl Shard {
             .map(|a| (a.id.clone(), a.watermark))
     }
 
-    /// What is remembered of a command id.
+    /// Looks up a command id in the idempotency table.
     #[must_use]
     pub fn known(&self, auction: &AuctionId, actor: &Id, id: &Id, body: BodyHash) -> Option<Known> {
         let auction = self.get(auction)?;
@@ -86,8 +86,8 @@ impl Shard {
         Some(tell(auction, record, body, self.top))
     }
 
-    /// A refusal that needs no log: `expired`, `low` and `closed`, which stay true whatever comes, and `rate` where the
-    /// actor's bound on logged refusals is used up. Ask `known` first.
+    /// A rejection that the leader need not log: `expired`, `low` and `closed` are permanent, and `rate` means that the
+    /// actor has reached the limit on logged rejections. Call `known` first.
     #[must_use]
     pub fn early(&self, command: &Command) -> Option<Verdict> {
         let auction = self.get(&command.auction)?;
@@ -97,9 +97,9 @@ impl Shard {
         Some(auction.verdict(Err(reason), self.watermark(&command.auction)))
     }
 
-    /// Why a command whose id isn't known is refused whenever it is judged from here on.
+    /// The reason why a command with an unknown id would be rejected at any later log position, if there is one.
     fn for_good(&self, auction: &Auction, command: &Command) -> Option<Reason> {
-        // By its auction's watermark, not by `top`: below it nothing about that auction is stamped any more.
+        // Use the auction's watermark, not `top`: its queued commands can have any time from the watermark on.
         let too_old = || self.too_old(command, self.watermark(&command.auction));
         let over = (self.rules() >= cold::SINCE).then(|| auction.over(&command.action));
         let absorbing = || auction.absorbing(&command.actor, &command.action);
@@ -108,13 +108,12 @@ impl Shard {
             .or_else(|| too_old().then_some(Reason::Expired))
     }
 
-    /// A command's verdict, as far as it can't become another one whatever the log holds beyond what is applied here. So any
-    /// replica may tell it, also one that is behind:
-    /// - its id was judged: that is its verdict;
-    /// - it wasn't, up to here, and the bid is too low, or too old, or the auction is closed, here already: wherever in the
-    ///   log it lies, or will lie, it is refused there (perhaps for another reason).
+    /// A command's verdict, if no later log entry can change whether it is accepted. Any replica can return it:
+    /// - The id was already executed, and this is its verdict.
+    /// - The id is unknown here, but the bid is already too low, the command too old, or the auction closed. It will be
+    ///   rejected at any later log position, though possibly for another reason.
     ///
-    /// (`rate` is none of these: the id may be on its way to be accepted.)
+    /// `rate` does not qualify, because an earlier attempt with the same id may still be accepted.
     #[must_use]
     pub fn settled(&self, command: &Command) -> Option<Verdict> {
         let auction = self.get(&command.auction)?;
@@ -129,32 +128,32 @@ impl Shard {
         Some(auction.verdict(Err(reason), self.watermark(&command.auction)))
     }
 
-    /// One auction as shown; `None` also for a cold one.
+    /// An auction's detail view, if it is in memory.
     #[must_use]
     pub fn view(&self, auction: &AuctionId) -> Option<AuctionView> {
         self.get(auction).map(Auction::whole)
     }
 
-    /// Who sells in an auction whose phase lets somebody through a door.
+    /// The auction's seller, if its phase allows this kind of access.
     #[must_use]
     pub fn seller(&self, auction: &AuctionId, door: Door) -> Option<&Id> {
         let open = self.get(auction).filter(|a| enter(a.phase, door).is_ok());
         open.map(|a| &a.definition.seller)
     }
 
-    /// Who sells in an auction that is in memory, over or not. Replicas may differ in what that is: no entry is judged by it.
+    /// The seller of an auction in memory, in any phase. Replicas page out independently, so `apply` must not use this.
     #[must_use]
     pub fn seller_here(&self, auction: &AuctionId) -> Option<&Id> {
         self.get(auction).map(|a| &a.definition.seller)
     }
 
-    /// Whether somebody is shut out of an auction that is in memory.
+    /// Whether `who` is banned from an auction that is in memory.
     #[must_use]
     pub fn bars(&self, auction: &AuctionId, who: &Id) -> bool {
         self.get(auction).is_some_and(|a| a.bidders.may(who, false).is_err())
     }
 
-    /// All auctions in memory as shown, in order of id (cold ones that are guests are left out).
+    /// Detail views of all auctions that are not cold, by id.
     pub fn views(&self) -> impl Iterator<Item = AuctionView> + '_ {
         let warm = self.shelf.warm().map(|settled| &settled.auction);
         let mut all: Vec<&Auction> = self.auctions.iter().chain(warm).collect();
@@ -162,7 +161,7 @@ impl Shard {
         all.into_iter().map(Auction::whole)
     }
 
-    /// The auctions that aren't over, as lists show them, in order of id.
+    /// List views of the auctions that are not closed, by id.
     pub fn going_on(&self) -> impl Iterator<Item = AuctionView> + '_ {
         let going = self.auctions.iter().filter(|a| !matches!(a.phase, Phase::Closed(_)));
         let mut all: Vec<&Auction> = going.collect();
@@ -170,7 +169,7 @@ impl Shard {
         all.into_iter().map(Auction::view)
     }
 
-    /// The sellers' streams that are up, as the auctions were told: auction, node and stream.
+    /// The streams recorded as up, as (auction, node, stream id).
     pub fn streams<'a>(&'a self) -> impl Iterator<Item = (&'a AuctionId, u64, &'a Id)> + 'a {
         let up = |auction: &'a Auction| Some((&auction.id, auction.stream.as_ref()?));
         self.auctions
@@ -179,7 +178,7 @@ impl Shard {
             .map(|(auction, (node, stream))| (auction, *node, stream))
     }
 
-    /// The ids of the auctions in memory that are over, after `after`, in order, at most so many.
+    /// Up to `many` ids of closed auctions that are not cold, in order, starting after `after`.
     #[must_use]
     pub fn over(&self, after: Option<&AuctionId>, many: usize) -> Vec<AuctionId> {
         let warm = self.shelf.warm().map(|settled| &settled.auction);
@@ -199,7 +198,7 @@ impl Shard {
         )
     }
 
-    /// An auction's events after version `after`, at most `limit`. `None`: no such auction in memory.
+    /// Up to `limit` events after version `after`. `None` if the auction is not in memory.
     #[must_use]
     pub fn events(&self, auction: &AuctionId, after: u64, limit: usize) -> Option<&[Arc<Event>]> {
         let events = &self.get(auction)?.events;

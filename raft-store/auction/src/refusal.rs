@@ -1,11 +1,11 @@
-//! Why a command is refused: one table of codes, each with a line for the user (en, ko) and one for the operator.
+//! Rejection reasons: one table of codes, each with a message for users (English, Korean) and one for operators.
 //!
-//! The numbers are those of `common/v1/reason.proto` (`tests/reasons.rs` holds the two together) and lie in logs:
-//! never renumber, never reuse.
+//! The numbers match `common/v1/reason.proto` (checked by `tests/reasons.rs`) and are stored in Raft logs. Never
+//! renumber or reuse one.
 
 macro_rules! reasons {
     ($($name:ident = $number:literal, $code:literal, $en:literal, $ko:literal, $operator:literal;)*) => {
-        /// Why a command was refused.
+        /// Why a command was rejected.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
         #[repr(u16)]
         pub enum Reason { $(#[doc = $operator] $name = $number,)* }
@@ -19,7 +19,7 @@ macro_rules! reasons {
             /// The number on wire and disk.
             #[must_use]
             pub const fn number(self) -> u16 { self as u16 }
-            /// The reason of a number.
+            /// The inverse of `number`.
             #[must_use]
             pub const fn from_number(n: u16) -> Option<Reason> { match n { $($number => Some(Reason::$name),)* _ => None } }
             /// For the user, in English.

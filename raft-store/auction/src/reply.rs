@@ -1,87 +1,87 @@
-//! Answers: what a sender of a command or a follower of a feed can be told.
+//! Responses to commands, and the items that a feed subscriber receives.
 
 use crate::{AuctionView, Event, Id, Money, Phase, Reason, Stamp};
 
-/// The final answer to a command, and the version of the auction it was judged at.
+/// The final result of a command, with the auction's state at the version where it was decided.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Verdict {
-    /// `Ok`: accepted, at version `seq`. `Err`: refused, and why, judged against version `seq`.
+    /// `Ok`: accepted at version `seq`. `Err`: rejected against version `seq`.
     pub outcome: Result<(), Reason>,
-    /// The version that it made (accepted) or saw (refused). 0: no such auction.
+    /// The version that the command produced (accepted) or saw (rejected). 0 if the auction does not exist.
     pub seq: u64,
-    /// Visible price at that version (after an accepted bid its own amount, unless a hidden maximum answered it).
+    /// The visible price at that version. After an accepted bid it is the bid's amount, unless a proxy bid outbid it.
     pub price: Money,
-    /// Least next bid at that version, so that a refusal can say what would do.
+    /// The minimum next bid at that version, so that a rejection can suggest a valid amount.
     pub least: Money,
-    /// Who led at that version.
+    /// The leading bidder at that version.
     pub leader: Option<Id>,
     /// Phase at that version.
     pub phase: Phase,
-    /// The stamp at which it was judged.
+    /// The shard time at which the command was decided.
     pub ct: Stamp,
     /// Deadline at that version.
     pub ends_at: Option<Stamp>,
     /// Hash at that version.
     pub hash: [u8; 32],
-    /// This is the remembered verdict of an earlier sending.
+    /// Whether this is the stored verdict of an earlier attempt.
     pub dup: bool,
 }
 
-/// What a replica answers to a command. Only `Verdict` is final: for all else the same id may still be accepted, so the
-/// edge goes on asking.
+/// A replica's response to a command. Only `Verdict` is final: after any other response the same id may still be
+/// accepted, so the edge retries.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Reply {
-    /// Judged.
+    /// The command was decided.
     Verdict(Verdict),
-    /// Not the leader of that shard; perhaps `hint` is.
+    /// This replica is not the shard's leader.
     NotLeader {
-        /// The node that may lead.
+        /// The probable leader.
         hint: Option<u64>,
-        /// The term of that knowledge.
+        /// The Raft term that the hint is from.
         term: u64,
     },
-    /// The sender's map is old (or ours is): ours has this epoch.
+    /// The sender and this node have different shard map epochs.
     WrongEpoch {
-        /// The epoch of the answering node's map.
+        /// The epoch of this node's shard map.
         epoch: u64,
     },
-    /// No room in the lane: later.
+    /// The auction's command queue is full. Retry later.
     Busy {
         /// Milliseconds to wait.
         retry_after_ms: u32,
     },
-    /// The leader's disk has no room for it: not judged. Later, or wherever the leadership goes.
+    /// The leader's disk is full and the command was not executed. Retry later, or on the next leader.
     NoRoom {
         /// Milliseconds to wait.
         retry_after_ms: u32,
     },
-    /// Certainly not judged (yet): send again.
+    /// The command has definitely not been executed yet. Retry.
     NotJudged,
-    /// May or may not have been judged: send again with the same id.
+    /// The command may have been executed. Retry with the same id.
     Unknown,
 }
 
-/// A place in a shard's or an auction's feed. `epoch` changes only by a restore.
+/// A position in a shard's or an auction's feed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Position {
-    /// Of the feed.
+    /// The feed's epoch. Only a restore changes it.
     pub epoch: u64,
     /// An auction's `seq`.
     pub offset: u64,
 }
 
-/// What a follower of an auction's feed is given, in order.
+/// One item in a subscription to an auction's feed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum FeedItem {
-    /// Start from here: the auction as of `view.seq`; what came before is not sent.
+    /// The auction's state at `view.seq`. Earlier events are not sent.
     Snapshot {
-        /// Where the feed goes on.
+        /// The position from which the feed continues.
         position: Position,
-        /// The auction then.
+        /// The auction at that position.
         view: alloc::boxed::Box<AuctionView>,
     },
-    /// The next event: `event.seq` is one more than what came before.
+    /// The next event. Its `seq` is one more than the previous item's.
     Event(alloc::sync::Arc<Event>),
-    /// The auction's definition or schedule changed before it was live (no seq): the new view.
+    /// The new view after a definition or schedule change before the start. Such changes have no `seq`.
     Changed(alloc::boxed::Box<AuctionView>),
 }

@@ -1,23 +1,20 @@
-//! A shard: many auctions, one order of events.
+//! The replicated state machine of one shard: applies log entries to its auctions.
 //!
-//! `apply` is pure, total, and the same on every replica. It never asks the time: it is told *when* (`at`, `arrived`) and
-//! *what*, and answers with what became so. In order:
+//! `apply` is deterministic and never fails. All times (`at`, `arrived`) come from the entry. Its steps are:
 //!
 //! ```text
-//!   1. void an entry of another office, or out of number      one rejected proposal voids what was pipelined behind it
-//!   2. for each command: its own auction's timers up to `arrived`, then judge it at `arrived`
-//!   3. raise the watermarks: min(at, behind[auction]); every auction's timers up to its own watermark
+//!   1. skip an entry from another leader epoch or out of sequence (a rejected proposal voids those pipelined after it)
+//!   2. for each command: run its auction's timers up to `arrived`, then execute it at `arrived`
+//!   3. raise each watermark to min(at, behind[auction]), and run each auction's timers up to its watermark
 //! ```
 //!
-//! Why the close is safe under load: a command is judged after its auction's timers up to its own `arrived` have run, so a
-//! late beat can delay the news of a close but never the close itself. Why one hot auction holds back nobody else: its
-//! backlog lowers its own watermark (`behind`), not the shard's `top`.
+//! Step 2 makes the close safe under load: a late tick entry can delay the notification of a close, but not its time.
+//! Step 3 isolates a hot auction: its backlog holds back its own watermark (`behind`), not the shard's `top`.
 //!
-//! Cost: an auction that isn't behind has no watermark of its own (it is `top`), and due timers come from an index, so an
-//! entry costs what its commands cost, however many auctions lie in the shard. Only a hold walks them all.
+//! An entry's cost depends on its commands, not on the number of auctions. An auction without a backlog uses `top` as
+//! its watermark, and due timers come from an index. Only a clock stall (`Hold`) visits every auction.
 //!
-//! A stamp outside its bounds is clamped and counted; the count must stay 0 (it means a leader's bug, not a reason to
-//! stop). Deliberately absent: clocks, queues, retries, I/O, errors.
+//! An out-of-range timestamp is clamped and counted. A nonzero count means a leader bug, but does not stop the replica.
 
 use crate::{
     Action, Actor, AuctionId, Command, Entry, Event, Id, Office, Reason, Rights, Stamp, Stamped, Verdict,
@@ -33,25 +30,25 @@ use crate::{
 };
 use alloc::{collections::BTreeSet, sync::Arc, vec::Vec};
 
-/// The newest rules that this code knows; an entry or snapshot of newer ones stops the replica.
+/// The newest rules version that this build supports. An entry or snapshot with a newer one stops the replica.
 ///
-/// A shard judges by the rules that its log names, not by the newest ones of whoever applies it: replicas of two builds
-/// judge alike. With the feature `next` there is one more version, to try a change of rules with before there is one:
-/// a bid of more than a thousand times the least next one is refused.
+/// A shard uses the version set in its log, so replicas on different builds reach the same verdicts. The `next` feature
+/// adds a version for testing rule upgrades. It rejects a bid of more than a thousand times the minimum next bid.
 pub const RULES_VERSION: u32 = if cfg!(feature = "next") { 4 } else { 3 };
 
-/// What a shard remembers at most.
+/// Limits on the rejections kept for idempotency.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Limits {
-    /// Logged refusals alive per (auction, actor); with so many alive more are refused at the door.
+    /// Unexpired logged rejections per (auction, actor). At this limit the leader rejects commands before logging them.
     pub refusals_max: usize,
-    /// How long a logged refusal is remembered, ms of the shard's clock.
+    /// How long a logged rejection is kept, on the shard's clock.
     pub refusals_ms: u64,
 }
 
 impl Limits {
-    /// What may have been refused, and forgotten since: an id that was first sent `first_sent` or before, for who judges it
-    /// at `now`. A second early (a quarter, of short times): the clock by which somebody said when isn't the shard's own.
+    /// Whether a rejection of an id first sent at `first_sent` could have expired by `now`.
+    ///
+    /// The margin of one second (at most a quarter of the retention) covers the sender's clock error.
     pub(crate) fn too_old(&self, first_sent: Stamp, now: Stamp) -> bool {
         let doubt_ms = (self.refusals_ms / 4).min(1_000);
         first_sent.plus(self.refusals_ms - doubt_ms) <= now
@@ -67,39 +64,39 @@ impl Default for Limits {
     }
 }
 
-/// What became of an entry.
+/// The result of applying an entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Applied {
-    /// Of another office, or out of number: without effect; its commands are *not judged*.
+    /// The entry is from another leader epoch or out of sequence. None of its commands was executed.
     Void,
     /// Applied.
     Done(Done),
 }
 
-/// What an applied entry made.
+/// The output of an applied entry.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Done {
-    /// One for each command of the entry, in its order.
+    /// One verdict per command, in entry order.
     pub verdicts: Vec<Verdict>,
-    /// Within an auction in order of `seq`.
+    /// The new events. Those of one auction are in `seq` order.
     pub events: Vec<Arc<Event>>,
-    /// Auctions whose view changed without an event (definition, schedule, a stream outside the live time).
+    /// Auctions whose view changed without an event: definition, schedule, or a stream while not live or paused.
     pub changed: Vec<AuctionId>,
 }
 
-/// What is remembered of a command id.
+/// The result of finding a command id in the idempotency table.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Known {
-    /// The same body: its first verdict (`dup` is set).
+    /// Same body: the original verdict, with `dup` set.
     Verdict(Verdict),
-    /// The id belongs to another body: `dup_body`, judged at the present version.
+    /// The id was used with a different body: a `dup_body` rejection at the current version.
     OtherBody(Verdict),
 }
 
-/// A stable hash of a command's action: what an id is bound to.
+/// A stable hash of a command's action, used to detect an id that is reused with a different body.
 pub type BodyHash = u64;
 
-/// What a Raft group replicates: auctions, their clocks, their logs.
+/// The state that one Raft group replicates: its auctions with their timers and event logs.
 #[derive(Clone, Debug, Default)]
 pub struct Shard {
     pub(crate) limits: Limits,
@@ -108,23 +105,24 @@ pub struct Shard {
     pub(crate) top: Stamp,
     pub(crate) clamped: u64,
     pub(crate) holds: Holds,
-    /// What may still change, in no order that matters (by the first rules: all, in order of creation).
+    /// Auctions that can still change, indexed by slot. Order is irrelevant, except that rules version 1 keeps every
+    /// auction here in creation order.
     pub(crate) auctions: Vec<Auction>,
     pub(crate) index: Table<usize>,
     /// Every pending timer: (due, slot).
     pub(crate) timers: BTreeSet<(Stamp, usize)>,
-    /// Every auction with logged refusals: (when the oldest is over, slot).
+    /// Every auction with logged rejections: (expiry of the oldest, slot).
     expiries: BTreeSet<(Stamp, usize)>,
     /// Scheduled starts: (wall time, slot).
     pub(crate) starts: BTreeSet<(u64, usize)>,
-    /// The slots whose watermark lies below `top`.
+    /// The slots whose watermark is below `top`.
     pub(crate) lagging: Vec<usize>,
     pub(crate) plants: Plants,
-    /// The rules that auctions go live with; 0 stands for 1.
+    /// The rules version for auctions that go live. 0 means 1.
     pub(crate) rules: u32,
-    /// What nothing can change any more.
+    /// Finalized auctions, which are immutable.
     pub(crate) shelf: Shelf,
-    /// Slots of closed auctions that were touched since the last look at what may settle.
+    /// Slots of closed auctions touched since the last `settle`: the candidates for finalization.
     pub(crate) ripe: Vec<usize>,
 }
 
@@ -138,7 +136,7 @@ impl Shard {
         }
     }
 
-    /// Applies one log entry: pure, total, the same on every replica.
+    /// Applies one log entry. Deterministic and infallible.
     pub fn apply(&mut self, entry: &Entry) -> Applied {
         if entry.n == 0 {
             return self.take_office(entry.office);
@@ -150,7 +148,7 @@ impl Shard {
         self.n = entry.n;
         let at = entry.at.max(self.top);
         self.clamped += u64::from(entry.at < self.top);
-        // A hold at the very top is passed by the next entry, by everyone at once.
+        // A stall at exactly `top` is passed by the next entry, for all auctions at once.
         let walk_all = self.take_holds(entry, at) || self.holds.list.back().is_some_and(|last| last.stamp >= self.top);
         let mut out = Out {
             wall_ms: entry.wall.map(|wall| wall.ms),
@@ -174,14 +172,16 @@ impl Shard {
         })
     }
 
-    /// The rules by which auctions that go live now are judged.
+    /// The rules version for auctions that go live now.
     #[must_use]
     pub fn rules(&self) -> u32 {
         self.rules.max(1)
     }
 
-    /// From here on auctions go live with these rules. Never back, and never to rules that this code doesn't know: who
-    /// reads the log stops before that. What is over already settles then and there, by rules that know of it.
+    /// Raises the rules version for auctions that go live from now on.
+    ///
+    /// The version never decreases and never exceeds `RULES_VERSION` (the caller stops at such an entry). Closed
+    /// auctions are finalized immediately if the new version supports that.
     pub fn raise_rules(&mut self, version: u32) {
         self.rules = version.min(RULES_VERSION).max(self.rules());
         let all: Vec<usize> = (0..self.auctions.len()).collect();
@@ -189,7 +189,7 @@ impl Shard {
         self.settle();
     }
 
-    /// A marker opens an office; one of an office that isn't newer has no effect.
+    /// Applies the marker that opens a leader epoch. It has no effect unless the epoch is newer.
     fn take_office(&mut self, office: Office) -> Applied {
         if office <= self.office {
             return Applied::Void;
@@ -227,7 +227,7 @@ impl Shard {
         verdict
     }
 
-    /// A command about an auction that doesn't exist (yet).
+    /// Handles a command for an auction that does not exist. Only `Create` can succeed.
     fn create(&mut self, command: &Command, arrived: Stamp, out: &mut Out) -> Verdict {
         let nothing = |reason| Verdict {
             outcome: Err(reason),
@@ -254,9 +254,9 @@ impl Shard {
             return nothing(Reason::Invalid);
         }
         let mut auction = Auction::new(command.auction.clone(), (**definition).clone());
-        // Nothing was promised about it before: its own watermark starts here, even below `top`.
+        // A new auction has no earlier watermark to respect, so its watermark can start below `top`.
         (auction.watermark, auction.lagging) = (arrived, true);
-        // By the rules before, a draft was of the first ones until somebody asked something of it.
+        // Before rules version 3, a draft keeps version 1 until its next command.
         if self.rules() >= terms::SINCE {
             auction.rules = self.rules();
         }
@@ -272,13 +272,13 @@ impl Shard {
         verdict
     }
 
-    /// Judges a command once: the same id gets its first verdict again.
+    /// Executes a command at most once. A repeated id gets its original verdict.
     fn judge(&mut self, slot: usize, command: &Command, arrived: Stamp, out: &mut Out) -> Verdict {
         let ms = self.memory_ms();
         let rules = self.rules();
         let auction = &mut self.auctions[slot];
         if matches!(auction.phase, Phase::Draft | Phase::Scheduled) {
-            // What it goes live with it keeps.
+            // The rules version is fixed when the auction goes live.
             auction.rules = rules;
         }
         let (actor, action) = (&command.actor, &command.action);
@@ -299,11 +299,11 @@ impl Shard {
             return tell(auction, record, body, arrived).verdict();
         }
         if let Some(reason) = over {
-            // It stays true whatever comes: the id needs no record to be refused again.
+            // This rejection is permanent, so a retry gets it again without a record.
             return auction.verdict(Err(reason), arrived);
         }
         if self.too_old(command, arrived) {
-            // No record: it is refused again whenever it comes again.
+            // No record is needed: every retry is too old as well.
             return self.auctions[slot].verdict(Err(Reason::Expired), arrived);
         }
         let auction = &mut self.auctions[slot];
@@ -324,7 +324,7 @@ impl Shard {
         self.auctions[slot].verdict(outcome, arrived)
     }
 
-    /// How long a logged refusal is remembered.
+    /// How long a logged rejection is kept.
     pub(crate) fn memory_ms(&self) -> u64 {
         if self.plants.has(Plant::ForgetsEarly) {
             return self.limits.refusals_ms / 2;
@@ -332,8 +332,8 @@ impl Shard {
         self.limits.refusals_ms
     }
 
-    /// Whether a command whose id nobody remembers may have been refused, and forgotten since. Whoever was told of that
-    /// refusal must not see it accepted.
+    /// Whether a command with an unknown id could have had a rejection that has since expired. Such a command must not
+    /// be accepted, because its sender may have seen the rejection.
     pub(crate) fn too_old(&self, command: &Command, now: Stamp) -> bool {
         let first_sent = command.first_sent.filter(|_| command.id.is_some() && self.rules() >= 2);
         first_sent.is_some_and(|sent| self.limits.too_old(sent, now)) && !self.plants.has(Plant::NeverTooOld)
@@ -341,7 +341,7 @@ impl Shard {
 
     // ---- watermarks and timers
 
-    /// Raises `top` and every watermark. Gives back the slots that were behind.
+    /// Raises `top` and every watermark. Returns the slots that were lagging before.
     fn raise(&mut self, entry: &Entry, at: Stamp) -> Vec<usize> {
         let was_behind = core::mem::take(&mut self.lagging);
         let mut behind: Vec<(usize, Stamp)> = Vec::with_capacity(entry.behind.len());
@@ -357,7 +357,7 @@ impl Shard {
         }
         for (slot, watermark) in behind {
             let auction = &mut self.auctions[slot];
-            // An auction named twice keeps the lower of both.
+            // An auction listed twice keeps the lower watermark.
             let watermark = if auction.lagging {
                 watermark.min(auction.watermark)
             } else {
@@ -397,7 +397,7 @@ impl Shard {
         self.reindex(slot);
     }
 
-    /// Forgets refusals that are over, in auctions that no command visits.
+    /// Drops expired rejections, including those of auctions that receive no commands.
     fn forget(&mut self, at: Stamp) {
         if self.expiries.first().is_none_or(|expiry| expiry.0 > at) {
             return;
@@ -440,7 +440,7 @@ impl Shard {
         }
     }
 
-    /// Takes a new auction in. Its id must be new.
+    /// Adds an auction and returns its slot. Its id must be new.
     pub(crate) fn insert(&mut self, auction: Auction) -> usize {
         let slot = self.auctions.len();
         self.index.insert(hash_one(auction.id.as_str()), slot);
@@ -451,7 +451,7 @@ impl Shard {
         slot
     }
 
-    /// Notes which of these slots may have come to settle.
+    /// Marks the closed auctions among `slots` as candidates for finalization.
     fn ripen(&mut self, slots: &[usize]) {
         if self.rules() >= cold::SINCE {
             let Shard { auctions, ripe, .. } = self;
@@ -460,7 +460,7 @@ impl Shard {
         }
     }
 
-    /// Takes an auction out. The last one takes its slot.
+    /// Removes an auction. The last auction moves into its slot.
     pub(crate) fn take_out(&mut self, slot: usize) -> Auction {
         let old = self.auctions.len() - 1;
         for at in [slot, old] {
@@ -484,7 +484,7 @@ impl Shard {
         gone
     }
 
-    /// Takes a slot out of the indexes by time.
+    /// Removes a slot from the timer, expiry and start indexes.
     fn unkey(&mut self, slot: usize) {
         let auction = &mut self.auctions[slot];
         move_key(&mut self.timers, &mut auction.timer, None, slot);
@@ -492,8 +492,8 @@ impl Shard {
         move_key(&mut self.starts, &mut auction.start_key, None, slot);
     }
 
-    /// Brings the indexes up to date with an auction. What they hold depends on the state alone, never on its history:
-    /// a replica that comes from a snapshot forgets and fires at the same entries as all others.
+    /// Updates the indexes for one auction. They depend only on current state, so a replica restored from a snapshot
+    /// fires timers and expires rejections at the same entries as the others.
     pub(crate) fn reindex(&mut self, slot: usize) {
         let ms = self.memory_ms();
         let auction = &mut self.auctions[slot];
@@ -501,14 +501,14 @@ impl Shard {
         move_key(&mut self.timers, &mut auction.timer, due, slot);
         let expiry = auction.once.next_expiry(ms);
         move_key(&mut self.expiries, &mut auction.expiry, expiry, slot);
-        // Of what was called off before it began it stays known when it should have.
+        // An auction cancelled before its start keeps `start_wall_ms` for display only.
         let start = auction.start_wall_ms.filter(|_| auction.phase == Phase::Scheduled);
         move_key(&mut self.starts, &mut auction.start_key, start, slot);
         self.ripen(&[slot]);
     }
 }
 
-/// Moves a slot of an index from its old key to its new one.
+/// Moves a slot from its old key to its new key in an index.
 fn move_key<K: Ord + Copy>(index: &mut BTreeSet<(K, usize)>, old: &mut Option<K>, new: Option<K>, slot: usize) {
     if *old != new {
         if let Some(old) = *old {
@@ -521,13 +521,13 @@ fn move_key<K: Ord + Copy>(index: &mut BTreeSet<(K, usize)>, old: &mut Option<K>
     }
 }
 
-/// Who may create an auction of this seller.
+/// Whether `actor` may create an auction for `seller`.
 fn may_create(actor: &Actor, seller: &Id) -> bool {
     let over = actor.rights.has(Rights::OPERATOR) || actor.rights.has(Rights::SYSTEM);
     over || (actor.rights.has(Rights::SELLER) && actor.id == *seller)
 }
 
-/// What is told to someone who sends a known id.
+/// The response to a command whose id is already in the idempotency table.
 pub(crate) fn tell(auction: &Auction, record: &Record, body: BodyHash, now: Stamp) -> Known {
     if record.body == body {
         Known::Verdict(auction.remembered(record))
@@ -537,7 +537,7 @@ pub(crate) fn tell(auction: &Auction, record: &Record, body: BodyHash, now: Stam
 }
 
 impl Known {
-    /// The verdict to answer with.
+    /// The verdict to return to the sender.
     #[must_use]
     pub fn verdict(self) -> Verdict {
         match self {

@@ -1,15 +1,15 @@
-//! Moments on a shard's own clock, and who may speak them.
+//! Time on a shard's replicated clock, and leader epochs.
 //!
-//! A `Stamp` is milliseconds since the shard was born, as its leaders counted them; it is not wall time and only the
-//! log moves it. An `Office` is one stretch of stamping by one leader: a term can hold several (a rejected proposal
-//! ends an office, not a term).
+//! A `Stamp` is milliseconds since the shard was created, as counted by its leaders. It is not wall time, and only log
+//! entries advance it. An `Office` is a leader epoch: one uninterrupted run of proposals by one leader. A Raft term can
+//! contain several, because a rejected proposal ends the epoch but not the term.
 
-/// A moment on a shard's clock, in milliseconds.
+/// A time on a shard's replicated clock, in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Stamp(pub u64);
 
 impl Stamp {
-    /// The stamp `ms` later; saturates at the end of time (584 million years).
+    /// The time `ms` later. Saturates (after 584 million years).
     #[must_use]
     pub const fn plus(self, ms: u64) -> Stamp {
         Stamp(self.0.saturating_add(ms))
@@ -22,11 +22,11 @@ impl Stamp {
     }
 }
 
-/// One stretch of stamping by one leader: (term, turn), ordered.
+/// One leader epoch, ordered by term and then by sub-epoch (`turn`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Office {
     /// The Raft term.
     pub term: u64,
-    /// How many offices this term had before.
+    /// The sub-epoch: the number of earlier epochs in this term.
     pub turn: u32,
 }

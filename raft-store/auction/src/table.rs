@@ -1,13 +1,13 @@
-//! An index by hash whose order never shows.
+//! A hash table keyed by precomputed hashes.
 //!
-//! Trees of ids cost a third of `apply`: every step compares texts that lie elsewhere in memory. Here a look-up is one
-//! hash (`Fold`: fixed, so that replicas and builds behave alike) and one or two reads. Order of buckets is arbitrary:
-//! whoever walks one brings what comes of it into order (`Parts::arrange`). Hashes are kept beside the values: growing never reads what they point to.
+//! B-trees keyed by id cost a third of `apply`, because each comparison follows a pointer. Here a lookup is one hash
+//! (`Fold`, unseeded so that replicas and builds agree) and one or two reads. Iteration order is arbitrary, so callers
+//! must sort (`Parts::arrange`). Hashes are stored beside the values, so resizing never dereferences them.
 
 use crate::fold::Fold;
 use hashbrown::HashTable;
 
-/// Values under 64-bit hashes; equality is the caller's.
+/// Values stored under 64-bit hashes. The caller supplies the equality test.
 #[derive(Clone, Debug)]
 pub(crate) struct Table<T>(HashTable<(u64, T)>);
 
@@ -26,7 +26,7 @@ impl<T> Table<T> {
         self.0.find_mut(hash, |(_, value)| is(value)).map(|(_, value)| value)
     }
 
-    /// Puts a value in that isn't there yet.
+    /// Inserts a value that must not be present already.
     pub(crate) fn insert(&mut self, hash: u64, value: T) {
         self.0.insert_unique(hash, (hash, value), |(hash, _)| *hash);
     }
@@ -38,18 +38,18 @@ impl<T> Table<T> {
             .map(|entry| entry.remove().0.1)
     }
 
-    /// All values, in no order.
+    /// All values, in arbitrary order.
     pub(crate) fn values(&self) -> impl Iterator<Item = &T> {
         self.0.iter().map(|(_, value)| value)
     }
 }
 
-/// The hash of one text.
+/// Hashes one string.
 pub(crate) fn hash_one(text: &str) -> u64 {
     Fold::new(1).bytes(text.as_bytes()).done()
 }
 
-/// The hash of two texts.
+/// Hashes a pair of strings.
 pub(crate) fn hash_two(a: &str, b: &str) -> u64 {
     Fold::new(2).bytes(a.as_bytes()).bytes(b.as_bytes()).done()
 }

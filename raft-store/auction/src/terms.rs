@@ -1,7 +1,7 @@
-//! An auction's terms: the rules as data, fixed when it goes live and published with it.
+//! An auction's terms: its price, time and admission rules, which are fixed and published when it goes live.
 //!
-//! Every field's bounds stand in one place, `validate`, which names the first field that is wrong; the edge asks it before
-//! a command is sent, and `apply` asks it again, because a log may hold anything.
+//! `validate` holds the bounds of every field and reports the first invalid one. The edge calls it before sending a
+//! command, and `apply` calls it again because it cannot assume that log entries are valid.
 
 use crate::{
     bound::Reserve,
@@ -9,102 +9,102 @@ use crate::{
 };
 use alloc::{string::String, vec::Vec};
 
-/// What is sold, by whom, under which terms. Edited only before the auction is live.
+/// The item, its seller and the terms. Editable only before the auction goes live.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Definition {
-    /// The seller: may not bid; starts, pauses and cancels.
+    /// The seller, who can start, pause and cancel the auction but cannot bid.
     pub seller: crate::Id,
     /// One line, 1..=120 characters.
     pub title: String,
     /// Free text, up to 4,000 characters.
     pub description: String,
-    /// The rules.
+    /// The auction's terms.
     pub terms: Terms,
-    /// An earlier auction of the same item, which this one repeats.
+    /// The earlier auction of the same item, if this one relists it.
     pub again_of: Option<crate::AuctionId>,
 }
 
 /// The rules of price, time and admission.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Terms {
-    /// All amounts are minor units of it.
+    /// The currency. All amounts are in its minor units.
     pub currency: Currency,
-    /// The least first bid.
+    /// The minimum first bid.
     pub start_price: Money,
-    /// `(from price, increment)`, first row from 0, rising; `p + increment(p)` never falls as p grows.
+    /// Bid increments as `(from price, increment)` rows, ascending from 0. `p + increment(p)` never decreases.
     pub increments: Vec<(Money, Money)>,
-    /// Hidden until the end; `None`: sells to any bid.
+    /// The reserve price, hidden until the close. `None`: any bid can win.
     pub reserve: Option<Reserve>,
-    /// Bidding time at the start, ms.
+    /// Initial bidding time.
     pub duration_ms: u64,
-    /// How bids move the end.
+    /// How bids move the deadline.
     pub time: TimeRule,
     /// Guests may bid (tests, demos).
     pub guests: bool,
-    /// The clock pauses while the seller's stream is gone.
+    /// Pause the countdown while the seller's stream is down.
     pub pause_without_stream: bool,
-    /// Whoever names as much has the item at once, at this price.
+    /// The buy-now price: a bid of at least this amount wins immediately, at this price.
     pub buy_now: Option<Money>,
-    /// Only whom the seller has let in may bid.
+    /// Only bidders approved by the seller may bid.
     pub approval: bool,
 }
 
-/// How a bid moves the deadline. Rush first, then soft close on its result.
+/// How a bid moves the deadline. The rush applies first, then the soft close applies to its result.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct TimeRule {
-    /// Cut in proportion to the raise.
+    /// Shortens the remaining time in proportion to the raise.
     pub rush: Option<Rush>,
-    /// Extend when a bid comes close to the end.
+    /// Extends the deadline after a late bid (anti-sniping).
     pub soft_close: Option<SoftClose>,
-    // Sudden death is this rule with neither: the end stands (docs/design/clock.md).
+    // With neither, the deadline is fixed: sudden death (docs/design/clock.md).
 }
 
-/// 'A raise of 1 % cuts N % of the time left, at most M %, never below the floor.'
+/// A raise of 1 % cuts N % of the remaining time, at most M %, and never below the floor.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Rush {
-    /// Most of the time left that one bid can cut, parts per million (<= 900,000).
+    /// Largest share of the remaining time that one bid can cut, in parts per million (<= 900,000).
     pub cut_ppm_max: u64,
-    /// Cut per relative raise: ppm of the time left for a raise of 100 %.
+    /// Share of the remaining time that a raise of 100 % cuts, in parts per million.
     pub cut_per_raise_ppm: u64,
-    /// The cut never takes the time left below this, ms (>= 3,000).
+    /// A cut never reduces the remaining time below this (>= 3,000).
     pub floor_ms: u64,
 }
 
-/// A bid with less than `window_ms` left sets the time left to `reset_to_ms`, `extensions_max` times at most.
+/// A bid with less than `window_ms` left resets the remaining time to `reset_to_ms`, at most `extensions_max` times.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SoftClose {
-    /// A bid within the last `window_ms` extends.
+    /// A bid within the last `window_ms` extends the deadline.
     pub window_ms: u64,
-    /// The time left after an extension, ms (>= `window_ms`).
+    /// The remaining time after an extension (>= `window_ms`).
     pub reset_to_ms: u64,
-    /// How often it may.
+    /// Maximum number of extensions.
     pub extensions_max: u32,
 }
 
-/// A field that is out of its bounds, and what they are.
+/// A validation error: a field that is out of range.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Wrong {
-    /// The field, as it is called on the wire.
+    /// The field's name in the API.
     pub field: &'static str,
-    /// What it must be.
+    /// The constraint that the field violates.
     pub must: &'static str,
 }
 
-/// The first rules by which an item can be bought at once, bidders are let in, and maxima are sealed.
+/// The rules version that introduced buy-now, bidder approval and commitments to proxy bids.
 pub const SINCE: u32 = 3;
-/// Most characters of a title.
+/// Maximum length of a title, in characters.
 pub const TITLE_MAX: usize = 120;
-/// Most characters of a description.
+/// Maximum length of a description, in characters.
 pub const DESCRIPTION_MAX: usize = 4_000;
-/// Most rows of an increment ladder.
+/// Maximum number of rows in the increment table.
 pub const INCREMENTS_MAX: usize = 32;
-/// Shortest and longest bidding time at the start, ms (one second to thirty days).
+/// Allowed initial bidding time: one second to thirty days.
 pub const DURATION_MS: core::ops::RangeInclusive<u64> = 1_000..=2_592_000_000;
-/// Most time that one `Extend` gives, ms.
+/// Maximum time that one `Extend` adds.
 pub const EXTEND_MS_MAX: u64 = 86_400_000;
-/// Shortest and longest timed pause, ms. Shorter ones would be over before anyone saw them.
+/// Allowed length of a timed pause. A shorter one would end before viewers saw it.
 pub const PAUSE_MS: core::ops::RangeInclusive<u64> = 1_000..=86_400_000;
-/// Most characters of a cancel's reason.
+/// Maximum length of a cancellation reason, in characters.
 pub const REASON_MAX: usize = 300;
 
 fn must(field: &'static str, holds: bool, must: &'static str) -> Result<(), Wrong> {
@@ -112,16 +112,16 @@ fn must(field: &'static str, holds: bool, must: &'static str) -> Result<(), Wron
 }
 
 impl Definition {
-    /// Whether it is what is left of a draft that was deleted: no other has no title.
+    /// Whether this is the tombstone of a deleted draft. Only tombstones have an empty title.
     #[must_use]
     pub fn is_deleted(&self) -> bool {
         self.title.is_empty()
     }
 
-    /// Whether every field is within its bounds.
+    /// Checks that every field is in range.
     ///
     /// # Errors
-    /// The first field that isn't.
+    /// The first invalid field.
     pub fn validate(&self) -> Result<(), Wrong> {
         let one_line = |text: &str| !text.chars().any(char::is_control);
         let text = |text: &str| !text.chars().any(|c| c.is_control() && c != '\n' && c != '\t');
@@ -143,10 +143,10 @@ impl Definition {
 }
 
 impl Terms {
-    /// Whether every rule is within its bounds.
+    /// Checks that every field is in range.
     ///
     /// # Errors
-    /// The first field that isn't.
+    /// The first invalid field.
     pub fn validate(&self) -> Result<(), Wrong> {
         let upper = self.currency.0.iter().all(u8::is_ascii_uppercase);
         must("currency", upper, "three capital letters (ISO 4217)")?;
@@ -205,7 +205,7 @@ impl Terms {
         Ok(())
     }
 
-    /// The ladder must start at 0, rise, and never let `p + increment(p)` fall: else a higher bid could ask for less.
+    /// Rows must ascend from 0, and `p + increment(p)` must never decrease, or a higher price could allow a lower bid.
     fn validate_increments(&self) -> Result<(), Wrong> {
         let rows = &self.increments;
         must("increments", (1..=INCREMENTS_MAX).contains(&rows.len()), "1 to 32 rows")?;
@@ -227,7 +227,7 @@ impl Terms {
         for pair in rows.windows(2) {
             let ((_, before), (from, after)) = (pair[0], pair[1]);
             must("increments", pair[0].0 < from, "rows in rising order")?;
-            // The last price under the row asks for `from - 1 + before`.
+            // At the highest price below this row, the minimum next bid is `from - 1 + before`.
             must(
                 "increments",
                 from - 1 + before <= from + after,
@@ -246,13 +246,13 @@ impl Terms {
             .map_or(1, |row| row.1)
     }
 
-    /// The least bid above a price (which may lie above `MONEY_MAX`: then nobody can bid any more).
+    /// One increment above `price`. The result can exceed `MONEY_MAX`, in which case no further bid is possible.
     #[must_use]
     pub fn above(&self, price: Money) -> Money {
         price.saturating_add(self.increment(price))
     }
 
-    /// The least next bid: the start price, but never 0, before anyone leads; and never more than buys the item.
+    /// The minimum next bid, capped at the buy-now price. Before the first bid it is the start price, but at least 1.
     #[must_use]
     pub fn least(&self, price: Money, led: bool) -> Money {
         let next = if led {
@@ -263,8 +263,8 @@ impl Terms {
         self.buy_now.map_or(next, |now| next.min(now))
     }
 
-    /// The price once the leader's maximum is `maximum`: a reserve that it covers is met at once, or a lone bidder who would pay it
-    /// would go without the item.
+    /// Raises `price` to the reserve if the leading bidder's `maximum` covers it. Otherwise a lone bidder who is
+    /// willing to pay the reserve would not win.
     #[must_use]
     pub fn lifted(&self, price: Money, maximum: Money) -> Money {
         let covered = self
@@ -274,7 +274,7 @@ impl Terms {
         covered.map_or(price, |reserve| price.max(reserve))
     }
 
-    /// The first rules that know all of these terms.
+    /// The lowest rules version that supports these terms.
     #[must_use]
     pub fn since(&self) -> u32 {
         if self.buy_now.is_some() || self.approval {
@@ -285,7 +285,7 @@ impl Terms {
     }
 }
 
-/// Whether a cancel's reason is one that can be shown.
+/// Whether a cancellation reason is short enough and free of control characters.
 #[must_use]
 pub fn reason_fits(reason: &str) -> bool {
     reason.chars().count() <= REASON_MAX && !reason.chars().any(char::is_control)

@@ -1,19 +1,19 @@
-//! Proof: an exported auction, recomputed with no trust in the server that exported it.
+//! Verifies an exported auction without trusting the server that exported it.
 //!
 //! ```text
-//!   head   what is fixed (terms, seller, …)      -> must be what the chain was opened with      (line, bound)
-//!   lines  is it bound?  each hash follows from the one before and from what the line says     (line, chain)
-//!          is it right?  what it says follows from the rules and the lines before              (replay)
-//!   head   what is shown (phase, price, …)       -> must be what the replay ends with           (head)
+//!   head   fixed data (terms, seller, …)     must match the digest in the `open` event            (line, bound)
+//!   lines  integrity                         each hash follows from the previous one and the line (line, chain)
+//!          validity                          each event follows from the rules and earlier events (replay)
+//!   head   claimed state (phase, price, …)   must match the final state of the replay             (head)
 //! ```
 //!
-//! The replay works on plain values as they were published and shares with the server's judging only the arithmetic of
-//! terms and cut, which the terms publish anyway. Every refusal has a code, the first that is found.
+//! The replay uses the published values. It shares only the increment and deadline arithmetic with the server, which
+//! the terms publish anyway. Verification stops at the first failed check and reports its code.
 //!
-//! Maxima are sealed while the auction runs and opened when it closes: then each price is recomputed to the last unit. What can't be
-//! known from outside is said here and not guessed: maxima that are still hidden (a bid that one answered may have
-//! made any price up to one increment above it), who was let in, bids that were refused or kept back, and whatever comes after the last
-//! line: only a close ends an auction, so a live one's export is a beginning and no more.
+//! Proxy maxima are committed to during the auction and revealed at the close, after which every price is recomputed
+//! exactly. Until then, a bid that a proxy outbid may have produced any price up to one increment above it. The
+//! verifier also cannot check bidder approvals, rejected or withheld bids, or events after the last line. An export
+//! without a close is only a prefix of the history.
 
 mod head;
 mod line;
@@ -29,30 +29,30 @@ use alloc::{format, string::String, vec::Vec};
 #[cfg(test)]
 pub(crate) use line::{cells, digest_of, opening};
 
-/// What an export says before its events.
+/// The header of an export, which precedes its events.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Head {
     /// The auction's id.
     pub auction: String,
     /// Version of the definition.
     pub version: u32,
-    /// Who sells.
+    /// The seller.
     pub seller: String,
-    /// One line.
+    /// The title.
     pub title: String,
-    /// Free text.
+    /// The description.
     pub description: String,
-    /// The published terms, with the reserve once it is opened.
+    /// The published terms, including the reserve once it is revealed.
     pub terms: Terms,
-    /// The rules that it went live with.
+    /// The rules version that it went live with.
     pub rules: u32,
-    /// The sealed maxima, once they are opened.
+    /// The proxy bids, once they are revealed.
     pub maxima: Vec<Maximum>,
-    /// Where it stands.
+    /// The claimed state.
     pub shown: Shown,
 }
 
-/// What an export's head says of the auction's state.
+/// The auction state that an export's header claims.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[allow(missing_docs)] // the fields of `Auction` in docs/openapi.json, by the same names
 pub struct Shown {
@@ -72,7 +72,6 @@ pub struct Shown {
 }
 
 impl From<&AuctionView> for Head {
-    /// The auction as it is published.
     fn from(view: &AuctionView) -> Head {
         Head {
             auction: (&view.id).into(),
@@ -105,54 +104,54 @@ impl From<&AuctionView> for Head {
     }
 }
 
-/// What is known of the reserve.
+/// What the export reveals about the reserve.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reserved {
     /// There is none.
     None,
-    /// There is one, sealed.
+    /// Only its commitment is known.
     Sealed,
-    /// It was opened, fits its seal, and the outcome fits it.
+    /// It was revealed, matches its commitment, and agrees with the outcome.
     Opened(Money),
 }
 
-/// What a verified export shows.
+/// The result of a successful verification.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Summary {
     /// Events verified.
     pub events: u64,
     /// Bids among them.
     pub bids: u64,
-    /// The visible price after the last.
+    /// The visible price after the last event.
     pub price: Money,
     /// The winner, if it was sold.
     pub winner: Option<String>,
-    /// `sold`, `unsold`, `cancelled`; `None`: not over yet.
+    /// `sold`, `unsold` or `cancelled`. `None` if the auction has not closed.
     pub outcome: Option<String>,
-    /// An `open` event binds the terms; without one (never live) they are the server's word.
+    /// Whether an `open` event commits to the terms. Without one (never live) they are unverified.
     pub bound: bool,
     /// The reserve.
     pub reserve: Reserved,
-    /// Nothing that made prices is hidden any more.
+    /// Whether every amount that affected a price is revealed, so that all prices were recomputed exactly.
     pub exact: bool,
-    /// Maxima that were opened and fit their seals, and the prices that they made.
+    /// The number of revealed proxy bids, each checked against its commitment and the resulting prices.
     pub maxima: usize,
     /// The hash of the last event: two exports that agree on it agree on everything.
     pub hash: Hash,
 }
 
-/// The first thing that doesn't hold.
+/// A verification error: the first check that failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Broken {
-    /// The event's number; `None`: it is the head.
+    /// The event's number, or `None` for the header.
     pub seq: Option<u64>,
-    /// One word: which check.
+    /// The name of the check.
     pub code: &'static str,
-    /// What is wrong.
+    /// A description of the mismatch.
     pub what: String,
 }
 
-/// A check that failed: which, and what was found.
+/// A failed check: its code and description.
 type Fault = (&'static str, String);
 type Check = Result<(), Fault>;
 
@@ -160,10 +159,10 @@ fn holds(holds: bool, code: &'static str, what: impl FnOnce() -> String) -> Chec
     if holds { Ok(()) } else { Err((code, what())) }
 }
 
-/// Recomputes an export.
+/// Verifies an export by replaying it.
 ///
 /// # Errors
-/// The first line that isn't bound to those before it or breaks a rule, or what the head says that the lines don't bear out.
+/// The first line that breaks the hash chain or a rule, or the first header field that the events contradict.
 pub fn verify(head: &Head, lines: impl IntoIterator<Item = Line>) -> Result<Summary, Broken> {
     let of_head = |(code, what)| Broken { seq: None, code, what };
     if let Err(wrong) = head.terms.validate() {

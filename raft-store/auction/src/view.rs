@@ -1,27 +1,27 @@
-//! An auction as it is shown: one version of it, whole.
+//! The read model of an auction: a consistent view of one version.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::{AuctionId, Definition, Id, Maximum, Money, Outcome, Stamp, Standing};
 
-/// Where in its life an auction is.
+/// An auction's lifecycle phase.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Phase {
-    /// Being written.
+    /// Being edited, and not public yet.
     Draft,
     /// Starts at a wall time.
     Scheduled,
     /// Counting down.
     Live,
-    /// Stopped for a while.
+    /// The countdown is stopped.
     Paused,
-    /// Over.
+    /// Ended, with this outcome.
     Closed(Outcome),
 }
 
 impl Phase {
-    /// The word for it on the wire.
+    /// The phase's name in the API.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -34,59 +34,59 @@ impl Phase {
     }
 }
 
-/// One version of an auction. What must stay hidden is not in it: maxima and the reserve (but as `reserve_met`) only once the auction
-/// closed sold or unsold.
+/// One version of an auction. The reserve and the proxy maxima are included only after it closed sold or unsold. Until
+/// then only `reserve_met` is visible.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AuctionView {
     /// The auction.
     pub id: AuctionId,
     /// Version of the definition (edits before it is live).
     pub version: u32,
-    /// What is sold, by whom, on which terms. `terms.reserve`: only once it is opened.
+    /// The item, seller and terms. `terms.reserve` is `None` until the reserve is revealed.
     pub definition: Definition,
-    /// Where in its life.
+    /// The lifecycle phase.
     pub phase: Phase,
     /// Version of the auction: events so far.
     pub seq: u64,
     /// Visible price: the start price before the first bid.
     pub price: Money,
-    /// Least next bid.
+    /// The minimum next bid.
     pub least: Money,
-    /// Who leads.
+    /// The leading bidder.
     pub leader: Option<Id>,
     /// Accepted bids so far.
     pub bids: u64,
-    /// Whether a reserve exists and is met (`None`: there is none).
+    /// Whether the reserve is met. `None` if there is no reserve.
     pub reserve_met: Option<bool>,
-    /// The deadline (live: counts; closed: the one it closed at).
+    /// The current deadline, or the final one after the close.
     pub ends_at: Option<Stamp>,
     /// Time left while paused, ms.
     pub left_ms: Option<u64>,
-    /// Wall time of a scheduled start, unix ms; also of one that was called off before.
+    /// Unix time of the scheduled start. Kept if the auction is cancelled before it starts.
     pub start_wall_ms: Option<u64>,
-    /// The stamp of the newest event (0 before the first).
+    /// The shard time of the latest event (0 before the first).
     pub ct: Stamp,
-    /// Hash of the newest event; before the first, of nothing (`chain::genesis`).
+    /// The hash of the latest event (`chain::genesis` before the first).
     pub hash: [u8; 32],
     /// The seller's stream: (node, stream id).
     pub stream: Option<(u64, Id)>,
-    /// Where its history was cut, oldest first: the epoch that began, and the version after which it goes on. The core knows
-    /// of none: whoever keeps it fills them in.
+    /// Points where a restore truncated the history, oldest first, as (new epoch, version that it continues from). This
+    /// crate leaves it empty for the store to fill in.
     pub cuts: Vec<(u64, u64)>,
-    /// The rules that it went (or would go) live with.
+    /// The rules version that it went live with, or would go live with.
     pub rules: u32,
     /// An operator paused it.
     pub frozen: bool,
-    /// Why it was called off, as whoever did it put it.
+    /// The reason given by the user who cancelled it.
     pub cancel_reason: Option<Box<str>>,
-    /// Of whom something is said as a bidder: for the seller. Empty in lists.
+    /// Bidder approval status, for the seller. Empty in list views.
     pub bidders: Vec<(Id, Standing)>,
-    /// The sealed maxima, once it closed sold or unsold. Empty in lists.
+    /// The proxy bids, revealed once it closed sold or unsold. Empty in list views.
     pub maxima: Vec<Maximum>,
 }
 
 impl AuctionView {
-    /// Whether it is its seller's own affair, and operators': a draft, also one that was called off before it was announced.
+    /// Whether only the seller and operators may see it: a draft, including one cancelled before it was scheduled.
     #[must_use]
     pub fn is_private(&self) -> bool {
         match self.phase {

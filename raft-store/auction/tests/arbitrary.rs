@@ -1,11 +1,11 @@
-//! The fuzz target's check over a few thousand seeded inputs, so that every test run has a taste of it.
+//! Runs the fuzz driver on a few thousand seeded inputs as part of the ordinary test suite.
 //!
-//! `cargo +nightly fuzz run apply` (from raft-store/auction) goes on where this ends.
+//! For real fuzzing, run `cargo +nightly fuzz run apply` in raft-store/auction.
 
 #[path = "../fuzz/drive.rs"]
 mod drive;
 
-/// Bytes that a seed makes (xorshift).
+/// Pseudorandom bytes for a seed (xorshift).
 fn bytes(seed: u64) -> Vec<u8> {
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut next = || {
@@ -28,7 +28,7 @@ fn arbitrary_entries_keep_every_promise() {
         events += made.0;
         closes += made.1;
     }
-    // Else the inputs would only scratch the surface.
+    // Guards against inputs that are too shallow to test anything.
     assert!(events > 5_000 && closes > 1_000, "{events} events, {closes} closes");
 }
 

@@ -1,9 +1,9 @@
-//! The clock's reference model as an oracle: its logs, applied here, give its verdicts and its events.
+//! Differential test against the clock's reference model: its logs must give the same verdicts and events here.
 //!
-//! `data/clock_model.txt` holds runs of the executable model (`model/`: another program, in another language, by simulation
-//! of whole clusters: crashes, freezes, cut networks, lost quorums, rejected proposals, hot lanes): the terms of each
-//! auction, every committed entry with the verdicts that the model gave (`void` where it applied nothing), and each
-//! auction's events. `live` runs the model beside this test, over more clusters and over generated logs.
+//! The model (`model/`) is an independent Python program that simulates whole clusters, with crashes, freezes,
+//! partitions, lost quorums, rejected proposals and backlogs. `data/clock_model.txt` holds recorded runs (stories):
+//! each auction's terms, every committed entry with the model's verdicts (`void` if it was skipped), and each auction's
+//! events. `live` runs the model as a subprocess, on more clusters and on generated logs.
 //!
 //! ```text
 //!   story SEED KIND
@@ -37,7 +37,7 @@ fn numbers(text: &str) -> Vec<u64> {
         .collect()
 }
 
-/// A scheduled auction under the model's terms (which lie below the bounds of ours: its time is compressed).
+/// A scheduled auction with the model's terms. The model compresses time, so its durations are below our minimums.
 fn auction(words: &[&str]) -> AuctionParts {
     let number = |i: usize| words[i].parse::<u64>().unwrap();
     let mode = words[4];
@@ -106,7 +106,7 @@ fn auction(words: &[&str]) -> AuctionParts {
     }
 }
 
-/// The model has no actors but bidders, who may do everything.
+/// Parses a command. The model's only actors are bidders, and they may send any command.
 fn command(text: &str) -> Stamped {
     let cells: Vec<&str> = text.split(':').collect();
     let [arrived, auction, kind, arg, bidder, key] = cells[..] else {
@@ -182,7 +182,7 @@ fn entry(line: &str) -> (Entry, &str) {
     (entry, verdicts)
 }
 
-/// Whether a verdict is the model's. It knows one word for all that a start can be refused with.
+/// Whether a verdict matches the model's. The model uses one code for every rejected start.
 fn same(want: &str, got: Result<(), Reason>, command: &Command) -> bool {
     let starts = matches!(command.action, Action::Start { .. });
     match got {
@@ -193,7 +193,7 @@ fn same(want: &str, got: Result<(), Reason>, command: &Command) -> bool {
     }
 }
 
-/// An event in the model's words; of a bid without its kind, of a close without a winner unless it was sold.
+/// Formats an event in the model's notation, omitting a bid's kind and the winner of an unsold auction.
 fn event(event: &Event) -> String {
     let end = event.ends_at.0;
     let bidder = |id: &Option<Id>| id.as_ref().map_or("-".into(), |id| id.as_str()[1..].to_string());
@@ -235,7 +235,7 @@ fn model_event(words: &[&str]) -> String {
     words.join(" ")
 }
 
-/// One story: (entries, void ones, holds, events), or where it comes out another way.
+/// Replays one story. Returns the counts of (entries, void entries, stalls, events), or the first difference.
 fn tell(story: &str) -> Result<[usize; 4], String> {
     let title = story.lines().next().unwrap();
     let of = |word: &'static str| story.lines().filter_map(move |line| line.strip_prefix(word));
@@ -278,7 +278,7 @@ fn tell(story: &str) -> Result<[usize; 4], String> {
     Ok(count)
 }
 
-/// A shard with these auctions, in which nothing happened yet.
+/// A new shard with these auctions.
 fn shard(auctions: Vec<AuctionParts>) -> Shard {
     let parts = Parts {
         office: Office::default(),
@@ -298,7 +298,7 @@ fn shard(auctions: Vec<AuctionParts>) -> Shard {
     Shard::from_parts(limits, parts).unwrap()
 }
 
-/// Applies an entry, and whether that was void as the model says; or what came out another way.
+/// Applies an entry and compares it with the model's verdicts. Returns whether it was void, or the difference.
 fn judge(shard: &mut Shard, entry: &Entry, verdicts: &str) -> Result<bool, String> {
     match shard.apply(entry) {
         Applied::Void if verdicts == "void" => Ok(true),
@@ -329,7 +329,7 @@ fn every_story_of_the_model_comes_out_the_same() {
         .iter()
         .map(|story| tell(story).unwrap_or_else(|difference| panic!("{difference}")))
         .fold([0; 4], |sum, one| [0, 1, 2, 3].map(|i| sum[i] + one[i]));
-    // Else the stories would not show what they are for: void entries, holds.
+    // The stories must include enough void entries and stalls to test them.
     assert!(
         stories.len() > 20 && sum[0] > 1_000 && sum[1] > 50 && sum[2] > 50 && sum[3] > 500,
         "{sum:?}"

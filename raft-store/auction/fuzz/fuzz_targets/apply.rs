@@ -1,4 +1,4 @@
-//! Arbitrary bytes, read as entries, applied. What must hold is in `drive.rs`, which the crate's own tests run, too.
+//! Fuzz target for `Shard::apply`. The decoder and invariants are in `drive.rs`, which the crate's tests also run.
 #![no_main]
 
 #[path = "../drive.rs"]

@@ -1,4 +1,4 @@
-//! Who may do what to goods, and what becomes of work that fails.
+//! Tests of item media: authorization, leases, retries and job listing.
 
 #![allow(clippy::unwrap_used)]
 
@@ -28,10 +28,10 @@ fn take(node: u64) -> Step {
     }
 }
 
-/// (at_ms, who, step, refusal or the first good's stage and node)
+/// (time, actor, action, expected rejection or the first media item's stage and node).
 type Told = (u64, &'static str, Step, Result<(Stage, u64), Reason>);
 
-/// Whoever takes it on falls silent, until it is given up.
+/// Steps in which every worker's lease expires until the job is given up.
 fn given_up() -> Vec<Told> {
     let mut steps = vec![(0, "sel", add("a"), Ok((Working, 1)))];
     steps.extend((1..u64::from(TRIES_MAX)).map(|n| (n * 100, "node", take(2), Ok((Working, 2)))));
@@ -39,7 +39,7 @@ fn given_up() -> Vec<Told> {
     steps
 }
 
-/// Has these steps done one after the other, in an auction that `sel` sells.
+/// Applies the steps in order to an auction whose seller is `sel`.
 fn told(steps: &[Told]) -> Galleries {
     let (mut galleries, seller) = (Galleries::default(), id("sel"));
     for (n, (now_ms, who, step, expect)) in steps.iter().enumerate() {
@@ -118,7 +118,7 @@ fn what_fails_is_tried_again_later_and_then_no_more() {
     }
     assert_eq!(at, 60_000, "a minute is long enough for what passes by itself");
     told(&steps);
-    // A film that kills whoever takes it on is given up, too.
+    // A file that crashes every worker is given up too.
     let galleries = told(&given_up());
     let good = &galleries.get(&id("lot")).unwrap().goods[0];
     assert_eq!(
@@ -162,7 +162,7 @@ fn what_nobody_wants_stays_until_its_files_are_deleted() {
     let galleries = told(&[
         (0, "sel", add("a"), Ok((Working, 1))),
         (5, "sel", Step::Drop { id: id("a") }, Ok((Gone, 1))),
-        // Whoever is at work on it stops, and deletes what it made.
+        // The rejection tells the worker to stop and delete its output.
         (6, "node", go, Err(Reason::NotFound)),
         (7, "node", fail(false), Err(Reason::NotFound)),
         (8, "node", fail(true), Ok((Refused, 0))),
@@ -170,7 +170,7 @@ fn what_nobody_wants_stays_until_its_files_are_deleted() {
     assert!(galleries.get(&id("lot")).is_none());
 }
 
-/// Replicas keep auctions in memory for different times after their end: only what all of them know may decide.
+/// Replicas page out closed auctions at different times, so results must not depend on what is in memory.
 #[test]
 fn what_is_over_takes_no_more_and_is_forgotten_when_there_are_many() {
     let (seller, mut galleries) = (id("sel"), Galleries::default());
@@ -204,7 +204,7 @@ fn what_is_over_takes_no_more_and_is_forgotten_when_there_are_many() {
     for n in 3..GALLERIES_MAX {
         assert_eq!(ask(&alloc::format!("lot-{n}"), add("a"), false).1, n + 1);
     }
-    // Those that are being made stay, though they are over; and those whose files nobody has deleted yet.
+    // Closed auctions keep their galleries while jobs are pending or files await deletion.
     assert_eq!(ask("more", add("a"), false), (Ok(1), GALLERIES_MAX));
     assert!(galleries.get(&id("shown")).is_none());
     assert!(galleries.get(&id("lot")).is_some());
@@ -244,14 +244,14 @@ fn an_operator_has_it_tried_anew_as_often_as_at_first() {
         said: "{}".into(),
     };
     let mut steps = given_up();
-    // Nobody takes it on by themselves.
+    // No worker can claim a job that was given up.
     steps.push((99_000, "node", take(3), Err(Reason::Stale)));
     steps.extend(["sel", "mod", "node"].map(|who| (99_000, who, again("a"), Err(Reason::Auth))));
     steps.push((99_000, "op", again("b"), Err(Reason::NotFound)));
     steps.push((99_000, "op", again("a"), Ok((Waiting, 2))));
     let good = told(&steps).get(&id("lot")).unwrap().goods[0].clone();
     assert_eq!((good.tries, good.is_free(99_000)), (0, true));
-    // Said again it changes nothing: that answer may have been lost.
+    // The retry is idempotent, because its response may be lost.
     steps.push((99_001, "op", again("a"), Ok((Waiting, 2))));
     steps.push((99_002, "node", take(3), Ok((Working, 3))));
     steps.push((99_003, "op", again("a"), Ok((Working, 3))));
@@ -263,7 +263,7 @@ fn an_operator_has_it_tried_anew_as_often_as_at_first() {
     told(&steps);
 }
 
-/// A gallery with one good for each row: id, stage, since or until when, at which node.
+/// A gallery with one media item per row of (id, stage, `until_ms`, node).
 fn stands(rows: &[(&str, Stage, u64, u64)]) -> Galleries {
     let good = |(name, stage, until_ms, node): &(&str, Stage, u64, u64)| Good {
         id: id(name),
@@ -298,7 +298,7 @@ fn work_is_listed_with_what_was_given_up_first_and_page_by_page() {
         found.iter().map(|job| String::from(&job.good.id)).collect()
     };
     assert_eq!(names(Sought::Behind(None), 9), ["d", "h", "b", "a", "e"]);
-    // A page ends anywhere, and what is under way has other times by the next one.
+    // A page can end anywhere. Active jobs sort without their times, which change between pages.
     for (after, page) in [((30, "d"), ["h", "b"]), ((30, "h"), ["b", "a"]), ((0, "0"), ["a", "e"])] {
         let place = Some((after.0, id(after.1)));
         assert_eq!(names(Sought::Behind(place), 2), page, "behind {after:?}");

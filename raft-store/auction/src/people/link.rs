@@ -1,77 +1,78 @@
-//! Several ways to sign in, one account.
+//! Account linking: several identities that sign in to one account.
 //!
 //! ```text
-//!   m-ann   linked: { m-eve: who vouches, by what name }     the account: its list counts
-//!   m-eve   leads: m-ann                                     only says where to ask
+//!   m-ann   linked: { m-eve: issuer, subject }     the account; its list is authoritative
+//!   m-eve   leads: m-ann                           an alias that only points to the account
 //! ```
 //!
-//! The two lie in two shards, which can't change in one step. So whoever signs in by `m-eve` is sent on to `m-ann`, which lets them in if
-//! it lists `m-eve`. Half a link, or one that was undone by half, lets nobody in: then the identity is a person of its own again.
+//! The two records can be in different shards, which cannot be updated atomically. A sign-in as `m-eve` is therefore
+//! redirected to `m-ann`, which accepts it only if it lists `m-eve`. A half-created or half-removed link grants no
+//! access, and the identity becomes a separate account again.
 //!
-//! Only an identity without a history can lead elsewhere: its auctions, bids and rights would be nobody's otherwise.
+//! Only an identity without history can become an alias. Otherwise its auctions, bids and rights would be orphaned.
 
 use super::{Person, Refusal, USUAL};
 use crate::Id;
 use alloc::string::String;
 
-/// Identities that an account has beside its own.
+/// Maximum number of identities linked to an account, in addition to its own.
 pub const LINKS_MAX: usize = 8;
 
-/// Another way to sign in to an account.
+/// An additional identity that can sign in to an account.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Linked {
-    /// Who vouches. Empty: erased, and kept for the sake of what was taken away.
+    /// The identity provider. Empty if the account was erased and the link is kept to enforce a ban or revoked rights.
     pub issuer: String,
-    /// Their name there.
+    /// The user's id at the provider.
     pub subject: String,
-    /// Since when, wall time, ms.
+    /// Unix time at which the identity was linked.
     pub since_ms: u64,
 }
 
-/// What is asked about them.
+/// An operation on linked identities or handles.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Link {
-    /// Another identity signs in to this account, too. That one is told so by `Lead`.
+    /// Links another identity to this account. `Lead` updates that identity's own record.
     Add {
-        /// Made of these two.
+        /// The id derived from `issuer` and `subject`.
         identity: Id,
-        /// Who vouched.
+        /// The identity provider.
         issuer: String,
-        /// For whom.
+        /// The user's id at the provider.
         subject: String,
     },
-    /// That identity no longer does.
+    /// Unlinks an identity.
     Drop {
-        /// Which.
+        /// The identity to unlink.
         identity: Id,
     },
-    /// Somebody was vouched for by another identity, which leads here.
+    /// Opens a session for a user who authenticated with a linked identity.
     Enter {
-        /// By that one.
+        /// The linked identity.
         by: Id,
-        /// The new session. Asked again with the same one: the same answer.
+        /// The new session's id. A retry with the same id is idempotent.
         session: Id,
-        /// What it is, for people.
+        /// A human-readable description of the device.
         device: String,
-        /// How long it lasts unused, ms.
+        /// The session's idle timeout.
         lasts_ms: u64,
     },
-    /// Who signs in by this identity comes to somebody's account from now on. (A handle leads there in the same way, and lets nobody in.)
+    /// Makes this record an alias of an account. A handle's record is an alias too, but cannot be used to sign in.
     Lead {
-        /// That one; none: its own again.
+        /// The target account. `None` removes the alias.
         to: Option<Id>,
-        /// Where it leads so far, by the asker's word: if it leads elsewhere by now, nothing changes.
+        /// The expected current target, for compare-and-set. Nothing changes if the alias points elsewhere.
         from: Option<Id>,
     },
-    /// This account has a handle, which leads here.
+    /// Sets or removes this account's handle.
     Handle {
-        /// Where that is kept; none: it has none.
+        /// The id of the handle's alias record, or `None` for no handle.
         handle: Option<Id>,
     },
 }
 
 impl Link {
-    /// Whether it gets somebody in, whom a block keeps out.
+    /// Whether the operation grants access, so that a ban must reject it.
     pub(super) fn comes_in(&self) -> bool {
         matches!(self, Link::Enter { .. } | Link::Lead { to: Some(_), .. })
     }
@@ -110,7 +111,7 @@ impl Person {
                 if !self.linked.contains_key(by) {
                     return Err(Refusal::NoSuch);
                 }
-                // Erased: only its first identity makes an account of it again.
+                // Only the primary identity can reactivate an erased account.
                 if self.issuer.is_empty() {
                     return Err(Refusal::Blocked);
                 }
@@ -158,8 +159,7 @@ impl Person {
         Ok(())
     }
 
-    /// What an erased account keeps of its identities: that they were its own, if something was taken away from it. Each
-    /// would be a way back to that.
+    /// Erases linked identities, but keeps their ids if they could be used to evade a ban or revoked rights.
     pub(super) fn forget_links(&mut self) {
         if self.blocked.is_none() && self.rights.has(USUAL) {
             self.linked.clear();
@@ -306,7 +306,7 @@ mod tests {
     #[test]
     fn no_identity_is_a_way_back_to_rights_that_were_taken_away() {
         let fewer = Rights::MEMBER.and(Rights::BIDDER);
-        // what they might when they left | who comes by another identity then | and once they are back by the first
+        // rights when erased | sign-in by the linked identity | the same after the primary identity signs in again
         for (rights, left, back) in [
             (USUAL, Refusal::NoSuch, Err(Refusal::NoSuch)),
             (fewer, Refusal::Blocked, Ok(fewer)),
@@ -340,7 +340,7 @@ mod tests {
             let told = ask(&mut people, "h-tea", claim(to, from));
             assert_eq!(told.is_ok(), expected, "{to} from {from:?}");
         }
-        // Nor is it let go of by whoever had it before.
+        // A previous owner cannot release the handle either.
         for (from, expected) in [("m-ann", true), ("m-eve", false)] {
             let let_go = Link::Lead {
                 to: None,

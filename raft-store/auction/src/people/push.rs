@@ -1,25 +1,25 @@
-//! Where somebody hears of their auctions while no page is open: the address that their browser has from its push service (RFC 8030),
-//! and the keys by which only that browser reads what is sent there (RFC 8291).
+//! Web Push subscriptions: a browser's push endpoint (RFC 8030) and its message encryption keys (RFC 8291).
 //!
-//! It belongs to a session, and goes with it. What a service has forgotten is taken away by whoever posts there (`router::push`).
+//! A subscription belongs to a session and ends with it. The sender (`router::push`) removes subscriptions that the
+//! push service no longer knows.
 
 use super::{Person, Refusal, TEXT_MAX};
 use crate::Id;
 use alloc::string::String;
 
-/// Longest address, bytes.
+/// Maximum length of an endpoint URL, in bytes.
 pub const ENDPOINT_MAX: usize = 2_048;
 
-/// Where a session hears of things.
+/// A session's Web Push subscription.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Push {
-    /// What messages are posted to.
+    /// The URL that messages are posted to.
     pub endpoint: String,
     /// The browser's public key, base64url.
     pub key: String,
-    /// The secret that it shares with whoever writes to it, base64url.
+    /// The browser's authentication secret, base64url.
     pub auth: String,
-    /// The public key of ours whose word its service takes, base64url.
+    /// The application server (VAPID) public key that the subscription is bound to, base64url.
     pub ours: String,
 }
 
@@ -34,7 +34,7 @@ impl Push {
 }
 
 impl Person {
-    /// Some session hears of things.
+    /// Whether any session has a push subscription.
     #[must_use]
     pub fn listens(&self) -> bool {
         self.sessions.values().any(|session| session.push.is_some())

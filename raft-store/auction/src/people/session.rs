@@ -1,28 +1,28 @@
-//! Where somebody is signed in, and how long that lasts: each turn of a session is good once (see `people`).
+//! Sessions and refresh token rotation. Each token generation (`turn`) can be used once (see `people`).
 
 use super::{Person, Push, Refusal};
 use crate::Id;
 use alloc::string::String;
 
-/// Sessions of a person; the one that was used least lately gives way.
+/// Maximum number of sessions per account. The least recently used one is evicted.
 pub const SESSIONS_MAX: usize = 16;
-/// So long after a turn the one before is answered once more, ms: its answer may have been lost.
+/// Grace period after a rotation in which the previous token is still accepted, in case the response was lost.
 pub const AGAIN_MS: u64 = 30_000;
 
-/// One browser, or the like.
+/// One signed-in browser or other client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Session {
-    /// The turn that is good now.
+    /// The generation of the current refresh token.
     pub turn: u32,
-    /// Since when, wall time, ms.
+    /// Unix time of the last rotation.
     pub turned_ms: u64,
-    /// When they signed in there.
+    /// Unix time of the sign-in.
     pub since_ms: u64,
-    /// Until when it lasts if it isn't used.
+    /// Unix time at which the session expires unless it is refreshed.
     pub ends_ms: u64,
-    /// What it is, for people.
+    /// A human-readable description of the device.
     pub device: String,
-    /// Where it hears of things.
+    /// The Web Push subscription.
     pub push: Option<Push>,
 }
 

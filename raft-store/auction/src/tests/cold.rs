@@ -1,10 +1,10 @@
-//! Settled auctions: when they settle, what they answer for ever, and that where they lie never shows.
+//! Tests of finalized auctions: when they are finalized, their verdicts, and that paging is invisible.
 
 use super::*;
 use crate::tests::repack::{LIMITS, pack, story};
 use std::{collections::BTreeMap, sync::Arc};
 
-/// A world of the newest rules with a live auction `a`.
+/// A shard with the newest rules version and a live auction `a`.
 fn live() -> World {
     let mut world = World::with(LIMITS);
     world.shard.raise_rules(RULES_VERSION);
@@ -76,7 +76,7 @@ fn a_settled_auction_answers_for_ever_and_remembers_no_refusal() {
     let mut world = live();
     assert_eq!(world.one(3, cancel("a")).outcome, Ok(()));
     let view = world.view();
-    // Refusals leave no record: the digest knows of none.
+    // Rejections leave no record, so the state must not change.
     let before = world.shard.parts().auctions;
     for (command, reason) in [
         (bid("a", "ann", "low", 1), Reason::Closed),
@@ -214,7 +214,7 @@ fn sums_carry() {
     assert_eq!(Sum(half).plus(&half), Sum(whole));
 }
 
-/// A replica that pages as it likes, over a store that is a map of plain values.
+/// A replica that pages auctions out at random to an in-memory store.
 struct Pager {
     shard: Shard,
     store: BTreeMap<u64, AuctionParts>,
@@ -242,7 +242,7 @@ impl Pager {
         applied
     }
 
-    /// Pages some out, and now and then comes back from a snapshot, with what the store had then and more.
+    /// Pages some auctions out and sometimes restores the shard from a snapshot, keeping the store.
     fn drift(&mut self, dice: &mut Dice) {
         let most = dice.below(3) as usize;
         let warm: Vec<Arc<Settled>> = self.shard.warm().take(most).cloned().collect();
@@ -259,7 +259,7 @@ impl Pager {
     }
 }
 
-/// The first difference between a replica that keeps all in memory and one that pages.
+/// The first difference between a replica that never pages and one that does, and the number paged out.
 fn difference(seed: u64, forgets: bool) -> (Option<String>, u64) {
     let dice = &mut Dice(seed ^ 0xc01d);
     let log = pack(&story(seed), seed);
@@ -282,7 +282,7 @@ fn difference(seed: u64, forgets: bool) -> (Option<String>, u64) {
         }
         paging.drift(dice);
     }
-    // All together again, as a backup has it.
+    // Merge the cold auctions back in, as a backup does.
     let mut parts = paging.shard.parts();
     let cold = paging.store.range(..parts.cold.count).map(|(_, parts)| parts.clone());
     let (settled, mut going): (Vec<_>, Vec<_>) = parts.auctions.into_iter().partition(|p| p.settled.is_some());

@@ -1,7 +1,7 @@
-//! Exports that someone tampered with: each alteration is refused under its own code.
+//! Tests of export verification: each kind of tampering fails with its own code.
 //!
-//! Three hands: one that changes a line and leaves the chain as it was, one that makes digests and hashes whole again (a
-//! server that lies), one that changes only the head.
+//! The tests alter a line without fixing the chain, alter a line and recompute the chain (a dishonest server), or alter
+//! only the header.
 
 use super::{proof::Bowl, *};
 use crate::verify::{Broken, Head, Line, Reserved, cells, digest_of, opening, verify};
@@ -44,7 +44,7 @@ fn an_export_of_any_moment_is_verified() {
     }
 }
 
-/// Makes digests and hashes of changed lines whole again, as a server would that lies.
+/// Recomputes the digests and hash chain over altered lines, as a dishonest server would.
 fn forge(head: &Head, lines: &mut [Line]) {
     let mut previous = None;
     for line in lines {
@@ -57,7 +57,7 @@ fn forge(head: &Head, lines: &mut [Line]) {
     }
 }
 
-/// The refusal of the export with one line changed (by index).
+/// The verification error after altering the line at `index`.
 fn tampered(index: usize, forged: bool, change: fn(&mut Line)) -> Broken {
     let (head, mut lines) = export();
     change(&mut lines[index]);
@@ -233,7 +233,7 @@ fn each_field_of_the_head_is_held_against_the_events() {
     }
 }
 
-/// While it is paused, and before it is open, the head says other things: they are held, too.
+/// The header is also checked for an auction that is not open yet, live or paused.
 #[test]
 #[rustfmt::skip]
 fn a_head_of_another_moment_is_held_against_its_events() {
@@ -279,7 +279,7 @@ fn lines_that_are_missing_or_moved() {
         twice.insert(index, lines[index].clone());
         assert_eq!(refused(twice), (Some(index as u64 + 1), "seq"), "{index} twice");
         assert_eq!(refused(lines[..index].to_vec()), (None, "seq"), "cut off after {index}");
-        // Cut off, and the head's numbers set back with it: its phase gives it away.
+        // Truncated, with the header's `seq`, `h` and `ct` adjusted to match: its other fields reveal it.
         let mut back = head.clone();
         let last = index.checked_sub(1).map(|last| &lines[last]);
         back.shown.seq = index as u64;
@@ -328,7 +328,7 @@ fn a_sale_follows_from_the_reserve() {
     }
 }
 
-/// What is called off keeps its reserve sealed, and tells who called it off.
+/// A cancelled auction keeps its reserve hidden, and the chain commits to who cancelled it.
 #[test]
 fn a_cancelled_one_is_verified() {
     for live in [true, false] {

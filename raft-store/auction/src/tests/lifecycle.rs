@@ -1,14 +1,14 @@
-//! Every cell of the phase table as the shard answers it; who may; every field's bounds.
+//! Tests of every cell of the phase table, of authorization, and of every field's bounds.
 
 use super::*;
 use crate::phase::{Door, Verb, enter, guard};
 
-/// A shard whose auction `a` is in the phase.
+/// A shard whose auction `a` is in `phase`.
 fn in_phase(phase: Phase) -> World {
     in_phase_by(1, phase)
 }
 
-/// What the third rules brought is looked at by them; all else by the first, by which nothing settles.
+/// Version 3 for the commands that need it. Otherwise version 1, under which no auction is finalized.
 fn rules_of(verb: Verb) -> u32 {
     if matches!(verb, Verb::AskIn | Verb::Stand | Verb::Freeze) {
         terms::SINCE
@@ -36,7 +36,7 @@ fn in_phase_by(rules: u32, phase: Phase) -> World {
     world
 }
 
-/// A command of this verb that nothing but the phase speaks against, and who sends it.
+/// A sender and a command of this kind that only the phase could reject.
 fn fitting(verb: Verb, world: &World) -> (&'static str, Action) {
     let definition = Box::new(definition(rush_terms()));
     match verb {
@@ -91,7 +91,7 @@ const PHASES: [Phase; 5] = [
     Phase::Closed(Outcome::Cancelled),
 ];
 
-/// Written out once more, on purpose: draft, scheduled, live, paused, closed.
+/// An independent copy of the phase table. Columns: draft, scheduled, live, paused, closed.
 #[rustfmt::skip]
 const WANT: [(Verb, [&str; 5]); 16] = [
     (Verb::Create,     ["taken", "taken", "taken", "taken", "taken"]),
@@ -137,7 +137,7 @@ fn every_cell() {
             let after = world.view();
             let cell = match verdict.outcome {
                 Ok(()) => after.phase.word().into(),
-                // Two codes are spelled as phases are.
+                // `!` marks the two rejection codes that are also phase names.
                 Err(reason) if PHASES.iter().any(|p| p.word() == reason.code()) => format!("{}!", reason.code()),
                 Err(reason) => reason.code().to_string(),
             };
@@ -280,7 +280,7 @@ fn schedule_and_start_by_version() {
         (1, 7, 7, Some(Stamp(60_002)))
     );
     assert_eq!(world.shard.scheduled().count(), 0);
-    // Proposed once more by a leader who didn't know yet.
+    // A duplicate from a leader that had not applied the first start yet.
     assert_eq!(world.one(3, start(version + 1)).outcome, Err(Reason::WrongPhase));
 }
 
@@ -303,18 +303,18 @@ fn a_cancel_before_the_start_is_the_only_event() {
     assert!(!world.shard.has_timers() && world.shard.scheduled().count() == 0);
 }
 
-/// Whoever sends the same once more is told that it was done, and everybody else that there is nothing. Nobody gets the id.
+/// A retried delete succeeds, any other delete gets `not_found`, and the id cannot be reused.
 #[test]
 fn a_draft_that_is_deleted_leaves_only_its_id() {
     let mut world = in_phase_by(terms::SINCE, Phase::Draft);
-    // at | who | key | the version that they saw | outcome
+    // at | actor | command id | version seen | outcome
     for (at, who, key, version, want) in [
         (1, "ann", "k", None, "auth"),
         (1, "seller", "old", Some(2), "stale"),
         (1, "seller", "k", Some(1), "ok"),
         (2, "seller", "k", Some(1), "ok"),
         (2, "seller", "l", None, "not_found"),
-        // Settled by now.
+        // The tombstone is finalized by now.
         (700_000, "seller", "k", Some(1), "ok"),
         (700_000, "op", "m", None, "not_found"),
     ] {
@@ -357,7 +357,7 @@ fn definitions_and_schedules_are_changes_without_events() {
     assert_eq!(changed(Action::Start { schedule_version: None }), (0, 1));
 }
 
-/// One change to valid terms, and the field that must be named (empty: it stays valid).
+/// Each row is the field that must be reported (empty: still valid) and one change to a valid definition.
 #[test]
 fn every_bound_of_a_definition() {
     type Change = fn(&mut Definition);
@@ -383,8 +383,8 @@ fn every_bound_of_a_definition() {
         ("increments", |d| d.terms.increments = vec![(0, u64::MAX)]),
         ("increments", |d| d.terms.increments = vec![(0, 1), (0, 2)]),
         ("increments", |d| d.terms.increments = vec![(0, 1), (u64::MAX, 2)]),
-        ("", |d| d.terms.increments = vec![(0, 5), (100, 4)]),       // 99 asks 104, 100 asks 104
-        ("increments", |d| d.terms.increments = vec![(0, 6), (100, 4)]), // 99 asks 105, 100 asks 104
+        ("", |d| d.terms.increments = vec![(0, 5), (100, 4)]),       // next bid: 104 at 99, 104 at 100
+        ("increments", |d| d.terms.increments = vec![(0, 6), (100, 4)]), // next bid: 105 at 99, 104 at 100
         ("", |d| d.terms.increments = (0..32).map(|i| (i, 1)).collect()),
         ("increments", |d| d.terms.increments = (0..33).map(|i| (i, 1)).collect()),
         ("reserve", |d| d.terms.reserve = Some(sealed(u64::MAX))),
@@ -429,7 +429,7 @@ fn every_bound_of_a_definition() {
     }
 }
 
-/// A valid ladder never asks less for a higher price, against every price around its edges.
+/// With a valid increment table, the minimum next bid never decreases as the price rises.
 #[test]
 fn a_ladder_never_falls() {
     let terms = Terms {

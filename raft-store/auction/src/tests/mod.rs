@@ -1,9 +1,4 @@
-//! Tests of the core, each a table or a property; what they share is here.
-//!
-//! `table` (rules, row by row) · `lifecycle` (every cell of the phase table, who may, every field's bounds) · `once` ·
-//! `watermark` (behind, holds, offices) · `naive` (against a model in `u128`) · `repack` (other entries, same history;
-//! with the mistakes that must be caught) · `rules` (versions) · `cold` (settled auctions, paged out and in) ·
-//! `third` (what the third rules brought) · `sent` (a command says when it was first sent) · `settled` (what a replica that is behind may say) · `proof` (golden chain) · `export` (verified, and tampered with) · `reasons` (the one table of codes).
+//! Shared fixtures for the auction state machine's table and property tests. Each submodule covers one topic.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod cold;
@@ -36,7 +31,7 @@ pub(crate) fn id(text: &str) -> Id {
     Id::parse(text).unwrap_or_else(|| panic!("{text:?} is no id"))
 }
 
-/// An actor whose rights follow from the name: seller, op, system, guest…; all others are members who may bid.
+/// An actor whose rights follow from its name (seller, op, system, viewer, guest…). Any other name is a bidding member.
 pub(crate) fn actor(name: &str) -> Actor {
     let rights = match name {
         "seller" | "seller2" => Rights::MEMBER.and(Rights::BIDDER).and(Rights::SELLER),
@@ -49,7 +44,8 @@ pub(crate) fn actor(name: &str) -> Actor {
     Actor { id: id(name), rights }
 }
 
-/// Rush terms: a raise of 1 % cuts 2 %, at most half, floor 10 s; start at 100, steps of 1, 5 from 1,000; one minute.
+/// A one-minute auction that starts at 100, with increments of 1 (5 from 1,000). A raise of 1 % cuts 2 % of the
+/// remaining time, at most half, down to 10 s.
 pub(crate) fn rush_terms() -> Terms {
     Terms {
         currency: Currency(*b"KRW"),
@@ -72,7 +68,7 @@ pub(crate) fn rush_terms() -> Terms {
     }
 }
 
-/// A reserve with a salt that tests know.
+/// A reserve with a fixed salt.
 pub(crate) fn sealed(amount: Money) -> Reserve {
     Reserve { amount, salt: [7; 32] }
 }
@@ -105,7 +101,7 @@ pub(crate) fn command(auction: &str, who: &str, key: Option<&str>, action: Actio
     }
 }
 
-/// A shard and the numbering of its only office.
+/// A shard, and the last entry number of its only leader epoch.
 pub(crate) struct World {
     pub(crate) shard: Shard,
     pub(crate) n: u64,
@@ -128,7 +124,7 @@ impl World {
         World::live_by(1, terms)
     }
 
-    /// The same by later rules.
+    /// Like `live`, with the given rules version.
     pub(crate) fn live_by(rules: u32, terms: Terms) -> World {
         let mut world = World::new();
         world.shard.raise_rules(rules);
@@ -155,7 +151,7 @@ impl World {
         }
     }
 
-    /// One command, alone in its entry.
+    /// Applies an entry that contains only this command.
     pub(crate) fn one(&mut self, at: u64, command: Command) -> Verdict {
         let commands = vec![Stamped {
             arrived: Stamp(at),
@@ -170,7 +166,7 @@ impl World {
         .remove(0)
     }
 
-    /// An entry that only moves the clock.
+    /// Applies a tick entry, which only advances the clock.
     pub(crate) fn beat(&mut self, at: u64) -> Done {
         self.entry(Entry {
             at: Stamp(at),
@@ -192,7 +188,7 @@ impl World {
     }
 }
 
-/// Dice for tests: a seed gives the same throws for ever.
+/// A deterministic random number generator (splitmix64).
 pub(crate) struct Dice(pub(crate) u64);
 
 impl Dice {
@@ -204,7 +200,7 @@ impl Dice {
         z ^ (z >> 31)
     }
 
-    /// 0..n.
+    /// A number in `0..n`.
     pub(crate) fn below(&mut self, n: u64) -> u64 {
         self.next() % n
     }
@@ -218,14 +214,14 @@ impl Dice {
     }
 }
 
-/// The seeds to try: `count` of them, or the one in AUCTION_SEED.
+/// The seeds to run: `count` of them, or only the one in `AUCTION_SEED`.
 pub(crate) fn seeds(count: u64) -> impl Iterator<Item = u64> {
     let one = std::env::var("AUCTION_SEED").ok().and_then(|text| text.parse().ok());
     let (from, to) = one.map_or((0, count), |seed: u64| (seed, seed + 1));
     from..to
 }
 
-/// How to see a failing seed again.
+/// The command that replays a failing seed.
 pub(crate) fn replay(seed: u64, test: &str) -> String {
     format!("replay: AUCTION_SEED={seed} cargo test -p auction {test}")
 }

@@ -1,13 +1,13 @@
-//! Against the dumbest auction that keeps the rules: `u128` everywhere, ifs instead of tables, no indexes.
+//! Differential test against a naive auction model: `u128` arithmetic, plain conditionals and no indexes.
 //!
-//! It is written from the rules (`docs/auction-rules.md`) and from the clock's reference model, not from `auction.rs`.
-//! Both get the same commands; every answer and every event must be the same.
+//! The model follows `docs/auction-rules.md` and the clock's reference model, not `auction.rs`. Both get the same
+//! commands and must produce the same verdicts and events.
 
 use super::*;
 
 #[derive(Default)]
 struct Naive {
-    /// By the third rules: a maximum that covers the reserve meets it.
+    /// From rules version 3, a maximum that covers the reserve raises the price to it.
     lifts: bool,
     live: bool,
     paused: Option<(u128, Option<u128>)>,

@@ -1,4 +1,4 @@
-//! Once: the same id gets its first verdict, for as long as it is remembered; and the door.
+//! Tests of idempotency (a repeated id gets its original verdict while it is retained) and of early rejections.
 
 use super::*;
 
@@ -53,7 +53,7 @@ fn the_first_verdict_comes_again() {
         ),
     ];
     let first = rows.clone().map(|(_, command)| world.one(10, command));
-    // Much happens; then everything is sent again, to the log and to the door.
+    // Change the state, then retry every command, both through `known` and through the log.
     world.one(20, bid("cyd", "k1", 500));
     world.one(30, command("a", "op", None, Action::Cancel { reason: String::new() }));
     let seq = world.view().seq;
@@ -80,7 +80,7 @@ fn the_first_verdict_comes_again() {
 fn another_body_under_a_known_id() {
     let mut world = live(Limits::default());
     world.one(1, bid("ann", "k", 100));
-    world.one(1, bid("bob", "k", 100)); // refused; the same id of another actor is another key
+    world.one(1, bid("bob", "k", 100)); // rejected, not a duplicate: keys are per actor
     for who in ["ann", "bob"] {
         let other = bid(who, "k", 777);
         let verdict = world.one(2, other.clone());
@@ -93,7 +93,7 @@ fn another_body_under_a_known_id() {
             .known(&id("a"), &id(who), &id("k"), body_hash(&other.action));
         assert_eq!(known, Some(Known::OtherBody(verdict)));
     }
-    // A maximum of the same amount is another body, too.
+    // A proxy bid of the same amount is a different body too.
     let maximum = command(
         "a",
         "ann",
@@ -130,15 +130,15 @@ fn with_many_refusals_alive_the_door_is_shut() {
     let early = world.shard.early(&good).expect("the bound is used up");
     assert_eq!((early.outcome, early.seq), (Err(Reason::Rate), 2));
     assert_eq!(world.shard.early(&bid("cyd", "good", 1_000)), None, "others go on");
-    // What was in flight is judged and remembered, all the same: none is evicted.
+    // Commands already in flight are still executed and recorded, and nothing is evicted.
     assert_eq!(world.one(400, bid("bob", "k4", 1)).outcome, Err(Reason::Low));
     assert!(world.one(500, bid("bob", "k1", 1)).dup);
-    // The first two of four are over: room again.
+    // Once two of the four rejections expire, the actor is below the limit again.
     world.beat(1_199);
     assert_eq!(world.shard.early(&good).map(|v| v.outcome), Some(Err(Reason::Rate)));
     world.beat(1_200);
     assert_eq!(world.shard.early(&good), None);
-    // Long after, nothing is kept of them, though nobody asked.
+    // Expired rejections are dropped even if no command arrives.
     world.beat(2_000);
     let kept: Vec<_> = world.shard.parts().auctions[0]
         .once

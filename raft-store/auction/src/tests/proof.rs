@@ -1,4 +1,4 @@
-//! The chain: golden hashes of an auction with an event of every type, and of the texts that its digests are of.
+//! Golden tests for the hash chain and for the canonical texts of its commitments.
 
 use super::*;
 use crate::{bound, verify::Head};
@@ -7,12 +7,12 @@ use sha2::{Digest, Sha256};
 /// A small auction with an event of every type.
 pub(super) struct Bowl {
     pub(super) world: World,
-    /// The head that it showed at each version, from none on.
+    /// The export header after each step, starting with the draft.
     pub(super) heads: Vec<Head>,
 }
 
 impl Bowl {
-    /// Whole, from its draft to its sale.
+    /// Runs the auction from draft to sale.
     pub(super) fn sold() -> Bowl {
         let mut bowl = Bowl {
             world: World::new(),
@@ -88,8 +88,8 @@ impl Bowl {
     }
 }
 
-/// Each line as it is hashed after the hash before it, and its hash, made by another program (Python's hashlib). The
-/// lines are the public form: a change here breaks every proof ever exported.
+/// Each canonical line and its chain hash, computed independently with Python's hashlib. The format is public, so a
+/// change here would invalidate every existing export.
 #[rustfmt::skip]
 const GOLDEN: [(&str, &str); 14] = [
     ("1|open|e1ac323a52fd70f6c236a8ff7ca4f6471f8592f7a08ee4b4ebbe9a82c2af3310|seller||1000|61000", "511f4c30c098aea12a63e73561f093e21f9faea6e974977bb3a2eb638f8590ce"),
@@ -146,7 +146,7 @@ fn the_chain_is_golden() {
     assert_eq!(last.outcome.as_deref(), Some("sold"));
 }
 
-/// A text that someone hashed elsewhere.
+/// Hashes a text without using the code under test.
 fn elsewhere(text: &str) -> [u8; 32] {
     Sha256::digest(text).into()
 }
@@ -230,7 +230,7 @@ fn a_seal_hides_the_reserve_behind_its_salt() {
     assert_eq!(format!("{:?}", sealed(150)), "Reserve(hidden)");
 }
 
-/// Each sending of a request throws another salt: still the same command, but not the same state.
+/// Each retry has a new salt, so the salt is part of the state digest but not of the command's body hash.
 #[test]
 fn the_salt_is_of_the_state_but_not_of_the_command() {
     let create = |salt| {
@@ -255,7 +255,7 @@ fn the_salt_is_of_the_state_but_not_of_the_command() {
     assert_ne!(digest([1; 32]), digest([2; 32]));
 }
 
-/// The longest line that valid ids and amounts can make, against the plain way to hash it.
+/// The buffered hash of the longest valid line equals its plain SHA-256.
 #[test]
 fn the_longest_line_is_hashed_whole() {
     let long = "x".repeat(64);
@@ -276,7 +276,7 @@ fn the_longest_line_is_hashed_whole() {
     assert_eq!(chain::link(&long, Some(&first), &line), next);
 }
 
-/// More rows than the hashing buffer holds at once.
+/// An increment table that is larger than the hashing buffer.
 #[test]
 fn the_longest_ladder_is_hashed_whole() {
     let mut terms = rush_terms();

@@ -1,6 +1,6 @@
-//! The table of reasons exists twice, as our enum and as `common/v1/reason.proto`: the two say the same.
+//! Checks that `Reason` matches `common/v1/reason.proto`.
 //!
-//! The `.proto` is read as text, so that the core needs no encoding to be held to it.
+//! The `.proto` file is parsed as text, so that this crate needs no protobuf dependency.
 
 use super::*;
 

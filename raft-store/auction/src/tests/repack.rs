@@ -1,8 +1,8 @@
-//! The same commands, packed into other entries, give the same history: the promise G3, and what else must hold for
-//! every history. Each known mistake (`Plant`) is put in and must be caught by the check that it is for.
+//! Property tests: an auction's history does not depend on how its commands are batched into entries (guarantee G3).
 //!
-//! A `Story` is what happened: lanes of stamped commands, and holds. `pack` cuts it into entries as some leader might:
-//! other beats, other interleavings, lanes left behind, new offices, entries that are void.
+//! A `Story` is a random scenario: queues of timestamped commands, and clock stalls. `pack` batches it as a leader
+//! might, varying ticks, interleavings, backlogs and leader epochs. Each run also checks the invariants of any history,
+//! and each injected bug (`Plant`) must be caught by the check meant for it.
 
 use super::*;
 use crate::plant::{Plant, Plants};
@@ -19,12 +19,12 @@ pub(super) struct Story {
     holds: Vec<Hold>,
 }
 
-/// Stamps lie on a grid of 50 ms, so that ties are frequent: with deadlines, ends of pauses, holds.
+/// A multiple of 50 ms, so that commands often tie with deadlines, pause ends and stalls.
 fn grid(dice: &mut Dice, upto: u64) -> u64 {
     dice.below(upto / 50) * 50
 }
 
-/// Each id says when it was first sent: a little late, as a clock that is read from afar may be.
+/// Sets each id's `first_sent`, slightly late to model a client's estimate of the shard clock.
 fn say_when(dice: &mut Dice, lane: &mut [(u64, Command)]) {
     let mut first = BTreeMap::new();
     for (stamp, command) in lane {
@@ -34,7 +34,7 @@ fn say_when(dice: &mut Dice, lane: &mut [(u64, Command)]) {
     }
 }
 
-/// Short ones, of every kind that the seed's rules know.
+/// Random terms for a short auction, using the features of the seed's rules version.
 fn story_terms(seed: u64, dice: &mut Dice) -> Terms {
     let mut terms = rush_terms();
     terms.duration_ms = 1_000 + grid(dice, 6_000);
@@ -114,7 +114,7 @@ pub(super) fn story(seed: u64) -> Story {
     Story { lanes, holds }
 }
 
-/// Few actors and ids, so that many are sent again, some with another body.
+/// A random command. There are few actors and ids, so many are duplicates, some with a different body.
 fn any(dice: &mut Dice, auction: &str) -> Command {
     let who = *dice.pick(&["ann", "bob", "cyd"]);
     let key = format!("k{}", dice.below(12));
@@ -161,7 +161,7 @@ fn any(dice: &mut Dice, auction: &str) -> Command {
     command(auction, who, (!dice.one_in(8)).then_some(key.as_str()), action)
 }
 
-/// One way to put the story into a log.
+/// Batches the scenario into one of its many possible logs.
 pub(super) fn pack(story: &Story, seed: u64) -> Vec<Entry> {
     let dice = &mut Dice(seed.wrapping_mul(31) ^ 0xabcd);
     let mut lanes = story.lanes.clone();
@@ -227,7 +227,7 @@ pub(super) fn pack(story: &Story, seed: u64) -> Vec<Entry> {
     log
 }
 
-/// The same log with entries between that must be void: sent twice, out of number, of an office that is over.
+/// Inserts entries that must be void: duplicates, entries out of sequence and entries from an old epoch.
 fn with_void(log: &[Entry], seed: u64) -> Vec<Entry> {
     let dice = &mut Dice(seed ^ 0x0f0f);
     let mut out = Vec::new();
@@ -261,12 +261,12 @@ fn with_void(log: &[Entry], seed: u64) -> Vec<Entry> {
     out
 }
 
-/// Each version of the rules has its stories.
+/// Spreads the seeds over the rules versions.
 fn rules_of(seed: u64) -> u32 {
     1 + (seed % 3) as u32
 }
 
-/// What a log made: the shard, and each auction's verdicts in its lane's order.
+/// Applies a log. Returns the shard and each auction's verdicts in queue order.
 fn run(log: &[Entry], rules: u32, plant: Option<Plant>) -> (Shard, BTreeMap<Id, Vec<(Command, Verdict)>>) {
     let mut shard = Shard::new(LIMITS);
     shard.plants = Plants { one: plant };
@@ -290,19 +290,19 @@ fn run(log: &[Entry], rules: u32, plant: Option<Plant>) -> (Shard, BTreeMap<Id, 
     (shard, verdicts)
 }
 
-/// Everything of the auctions that a packing must not change.
+/// The auction state that must not depend on batching.
 fn history(shard: &Shard) -> Vec<AuctionParts> {
     let mut auctions = shard.parts().auctions;
     auctions.sort_by(|a, b| a.id.cmp(&b.id));
     for auction in &mut auctions {
         auction.hold_next = 0;
-        // In which order auctions settled is the packing's, as the order of verdicts about several auctions is.
+        // The order of finalization depends on batching, as does any order across auctions.
         auction.settled = None;
     }
     auctions
 }
 
-/// The names of the promises that a story breaks.
+/// The names of the invariants that a scenario violates.
 fn broken(seed: u64, plant: Option<Plant>) -> BTreeSet<&'static str> {
     let (story, rules) = (story(seed), rules_of(seed));
     let first = run(&pack(&story, seed * 3), rules, plant);
@@ -341,7 +341,7 @@ fn broken(seed: u64, plant: Option<Plant>) -> BTreeSet<&'static str> {
     broken
 }
 
-/// No id is judged twice while its first verdict must be remembered.
+/// Whether no id is executed twice within the retention time of its first verdict.
 fn once(verdicts: &[(Command, Verdict)], rules: u32) -> bool {
     let mut judged: BTreeMap<(Id, Id), (u64, Verdict)> = BTreeMap::new();
     verdicts.iter().all(|(command, verdict)| {
@@ -366,7 +366,7 @@ fn once(verdicts: &[(Command, Verdict)], rules: u32) -> bool {
                             ..first.clone()
                         }
             }
-            // What is over refuses for ever, and keeps no record of it.
+            // A closed auction's rejections are permanent and leave no record.
             None if rules >= 2 && verdict.outcome == Err(Reason::Closed) => !verdict.dup,
             None => {
                 judged.insert(key, (body, verdict.clone()));
@@ -376,8 +376,8 @@ fn once(verdicts: &[(Command, Verdict)], rules: u32) -> bool {
     })
 }
 
-/// Nothing that was refused is accepted later under the same id, also when the refusal is forgotten. (Of another body under that id
-/// nothing is promised once an auction is over: it keeps no records then.)
+/// Whether a rejected command is never accepted later, even after its rejection expires. The key includes the body,
+/// because a closed auction keeps no records and so promises nothing about another body with the same id.
 fn stays_refused(verdicts: &[(Command, Verdict)]) -> bool {
     let mut refused = BTreeSet::new();
     verdicts.iter().all(|(command, verdict)| {
@@ -385,7 +385,7 @@ fn stays_refused(verdicts: &[(Command, Verdict)]) -> bool {
         let key = (command.actor.id.clone(), key.clone(), body_hash(&command.action));
         match verdict.outcome {
             Ok(()) => !refused.contains(&key),
-            // It says nothing of that id's own body; and what wasn't there yet was not judged.
+            // Neither reason is a decision on the command itself.
             Err(Reason::DupBody | Reason::NotFound) => true,
             Err(_) => {
                 refused.insert(key);
@@ -421,7 +421,7 @@ fn each_planted_mistake_is_caught() {
     }
 }
 
-/// A snapshot in the middle changes nothing: the digest stays, and so does all that follows.
+/// Restoring from a snapshot at any entry changes neither the digest nor later results.
 #[test]
 fn a_snapshot_at_any_entry_keeps_the_history() {
     for seed in seeds(60) {

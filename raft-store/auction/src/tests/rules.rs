@@ -1,4 +1,4 @@
-//! Versions of the rules: an auction keeps those that it went live with, whatever build applies its log.
+//! Tests of rules versions: an auction keeps the version that it went live with, whichever build applies its log.
 #![allow(clippy::unwrap_used)]
 
 use super::*;
@@ -26,7 +26,7 @@ fn an_auction_keeps_the_rules_that_it_went_live_with() {
     world.shard.raise_rules(4);
     assert_eq!(world.shard.rules(), RULES_VERSION, "never beyond what this code knows");
     start(&mut world, "after", 1_000);
-    // More than a thousand times the least next bid, which is 100.
+    // More than a thousand times the minimum next bid of 100.
     let jump = 100_001;
     assert_eq!(
         bid(&mut world, "before", 1_001, jump),

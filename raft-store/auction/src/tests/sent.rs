@@ -1,4 +1,4 @@
-//! A command says when its id was first sent: what may have been refused and forgotten since is refused again.
+//! Tests of `Command::first_sent`: a command whose rejection may have expired is rejected again.
 
 use super::*;
 use crate::plant::{Plant, Plants};
@@ -12,7 +12,7 @@ fn bid(key: Option<&str>, sent: Option<u64>, amount: Money) -> Command {
     bid
 }
 
-/// A long auction at 500, by the second rules.
+/// A long auction at price 500, on a shard with rules version 2.
 fn live() -> World {
     let mut terms = rush_terms();
     (terms.duration_ms, terms.time.rush) = (86_400_000, None);
@@ -22,8 +22,8 @@ fn live() -> World {
     world
 }
 
-/// What becomes of a bid of `amount`, first sent at 0 and judged at `at`, where the same id had been judged at `before` with
-/// another amount or the same.
+/// Checks the verdict for a bid of `amount` that was first sent at `sent` and executes at `at`. `before` is the time
+/// and amount of an earlier attempt with the same id.
 #[track_caller]
 fn check(before: Option<(u64, Money)>, at: u64, sent: Option<u64>, amount: Money, want: Result<(), Reason>) {
     let mut world = live();
@@ -56,28 +56,28 @@ fn check(before: Option<(u64, Money)>, at: u64, sent: Option<u64>, amount: Money
 fn after_ten_minutes_less_a_second_nobody_knows_whether_it_was_refused() {
     let (min, s) = (MINUTE, 1_000);
     let expired = Err(Reason::Expired);
-    // Never judged before.
+    // No earlier attempt.
     check(None, 10 * min - 2 * s, Some(0), 900, Ok(()));
     check(None, 10 * min - s - 1, Some(0), 900, Ok(()));
     check(None, 10 * min - s, Some(0), 900, expired);
     check(None, 10 * min, Some(0), 900, expired);
     check(None, 10 * min + s, Some(0), 900, expired);
-    // Who says nothing, or says what can't be yet, is judged as new; as is who says a later moment.
+    // A missing, future or recent enough `first_sent` makes the command count as new.
     check(None, 10 * min, None, 900, Ok(()));
     check(None, 10 * min, Some(u64::MAX), 900, Ok(()));
     check(None, 10 * min, Some(2 * s), 900, Ok(()));
-    // The door tells of a price that is too low first: the bidder can do something about that.
+    // The early check reports `low` first, because the bidder can act on that.
     check(None, 10 * min, Some(0), 1, expired);
 }
 
 #[test]
 fn what_is_remembered_is_told_whatever_its_age() {
     let (min, s) = (MINUTE, 1_000);
-    // Refused at 0:05 for its amount, remembered until 10:05.
+    // Rejected as too low at 0:05, and recorded until 10:05.
     check(Some((5 * s, 1)), 10 * min + 4 * s, Some(0), 1, Err(Reason::Low));
     check(Some((5 * s, 1)), 10 * min + 4 * s, Some(0), 900, Err(Reason::DupBody));
     check(Some((5 * s, 1)), 10 * min + 6 * s, Some(0), 900, Err(Reason::Expired));
-    // Accepted: for ever.
+    // An accepted id never expires.
     check(Some((5 * s, 900)), 30 * min, Some(0), 900, Ok(()));
     check(Some((5 * s, 900)), 30 * min, Some(0), 901, Err(Reason::DupBody));
 }
@@ -97,7 +97,7 @@ fn the_first_rules_and_commands_without_an_id_know_nothing_of_it() {
     assert_eq!(world.shard.early(&old), None);
     assert_eq!(world.shard.settled(&old), None);
     assert_eq!(world.one(20 * MINUTE, old).outcome, Ok(()));
-    // To the state of the first rules it makes no difference that it was said.
+    // Under rules version 1, `first_sent` has no effect on the state.
     other.one(20 * MINUTE, silent);
     assert_eq!(other.shard.digest(), world.shard.digest());
 }
@@ -117,22 +117,21 @@ fn a_creation_that_comes_ten_minutes_late_makes_no_auction() {
     assert_eq!(world.one(10 * MINUTE, late).outcome, Ok(()));
 }
 
-/// Short memory, so that many ids live longer than it.
+/// A short retention, so that many ids outlive it.
 const LIMITS: Limits = Limits {
     refusals_max: 1_000,
     refusals_ms: 4_000,
 };
 
-/// One id on its way: what it says, and which of its copies were answered how.
+/// A command that is being retried, and the outcomes that its attempts have had.
 struct Sent {
     command: Command,
     accepted: bool,
     refused: bool,
 }
 
-/// A story of people who send their bids again and again, by any replica and after any time, and say honestly (by a clock
-/// that may be a second ahead) when they sent them first. How many were told both 'accepted' and 'refused'; and how many
-/// copies were refused as too old.
+/// Simulates bidders who retry on any replica after any delay, with a `first_sent` that is up to a second late. Returns
+/// the number of ids that were both accepted and rejected, and the number of attempts rejected as expired.
 fn torn(seed: u64, plant: Option<Plant>) -> (usize, usize) {
     let mut dice = Dice(seed);
     let mut terms = rush_terms();
@@ -148,7 +147,7 @@ fn torn(seed: u64, plant: Option<Plant>) -> (usize, usize) {
     for n in 0..400 {
         at += *dice.pick(&[1, 50, 700, 2_500]);
         match dice.below(10) {
-            // A pause refuses what would win later; and prices rise.
+            // A pause rejects bids that a later retry could win with.
             0 => {
                 world.one(
                     at,

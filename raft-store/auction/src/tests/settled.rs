@@ -1,4 +1,4 @@
-//! What a replica says by itself, the log never contradicts: however far the replica is behind, whatever is under way.
+//! Tests of `Shard::settled`: the log never contradicts a replica's local verdict, however far the replica lags.
 
 use super::*;
 
@@ -7,7 +7,7 @@ const LIMITS: Limits = Limits {
     refusals_ms: 600_000,
 };
 
-/// Bids of few people under few ids, so that ids come again and refusals pile up; now and then the end.
+/// A bid from a few users and ids, so that ids repeat and rejections accumulate.
 fn any_bid(dice: &mut Dice, price: Money) -> Command {
     let who = *dice.pick(&["ann", "bob", "cho"]);
     let key = format!("k{}", dice.below(40));
@@ -23,8 +23,8 @@ fn any_bid(dice: &mut Dice, price: Money) -> Command {
     command("a", who, Some(&key), action)
 }
 
-/// Runs a story and asks replicas that are behind about each command before the log judges it. Counts the answers, and
-/// those that the log contradicts, of `settled` and of the leader's own `early`.
+/// Runs a random scenario, querying lagging replicas before each command is applied. Returns the number of `settled`
+/// verdicts, how many of them the log contradicts, and how many `early` verdicts it contradicts.
 fn contradictions(seed: u64) -> (usize, usize, usize) {
     let mut dice = Dice(seed);
     let mut terms = rush_terms();
@@ -53,7 +53,7 @@ fn contradictions(seed: u64) -> (usize, usize, usize) {
         wrong_early += early.iter().flatten().filter(|answer| against(answer)).count();
         behind.push(world.shard.clone());
         if behind.len() > 12 {
-            // Some stay far behind, some near.
+            // Drop a random replica, so that the lags vary.
             let gone = dice.below(11) as usize;
             behind.remove(gone);
         }

@@ -1,4 +1,4 @@
-//! The rules, row by row. `at | who | what | outcome | price | leader | end`; a number is a bid.
+//! Table tests of the auction rules. Rows are `at | who | what | outcome | price | leader | end`. A number is a bid.
 
 use super::*;
 
@@ -43,12 +43,12 @@ fn action(what: &str) -> Action {
     }
 }
 
-/// Plays a table on auction `a`, which opens at 0 under `terms`. `-`: nobody leads; an empty cell isn't looked at.
+/// Runs a table on auction `a`, which opens at 0 with `terms`. `-`: no leading bidder. Empty cells are not checked.
 fn check(terms: Terms, table: &str) -> World {
     check_by(1, terms, table)
 }
 
-/// The same by later rules.
+/// Like `check`, with the given rules version.
 pub(super) fn check_by(rules: u32, terms: Terms, table: &str) -> World {
     let mut world = World::live_by(rules, terms);
     for row in table.trim().lines() {

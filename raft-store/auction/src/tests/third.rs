@@ -1,4 +1,4 @@
-//! What the third rules brought: an item that can be had at once, bidders who are let in, maxima that are opened in the end.
+//! Tests of rules version 3: buy-now, bidder approval, operator freezes and committed proxy bids.
 
 use super::{table::check_by, *};
 use crate::verify::{Head, Line, cells, verify};
@@ -33,7 +33,7 @@ fn whoever_names_its_price_has_it_at_once() {
     );
     assert_eq!(world.log(), ["open@0", "bid@1000", "bid@2000", "close@2000"]);
     assert_eq!(world.view().phase, Phase::Closed(Outcome::Sold));
-    // By a maximum, too; and whoever leads may end it.
+    // A proxy bid can trigger buy-now, and so can the leading bidder.
     check(terms.clone(), "5 | ann | max 9_000 | ok | 500 | ann | 5");
     check(
         terms.clone(),
@@ -42,7 +42,7 @@ fn whoever_names_its_price_has_it_at_once() {
         2_000 | ann | 700     | ok | 500 | ann | 2_000
         ",
     );
-    // The next step is never beyond it.
+    // The minimum next bid never exceeds the buy-now price.
     let steep = Terms {
         increments: vec![(0, 300)],
         ..terms
@@ -85,7 +85,7 @@ fn bidders_are_let_in_up_to_an_amount_and_shut_out() {
         2_000 | seller  | let seller   | own      | 100 | ann | 60_000
         ",
     );
-    // Where nobody need ask, a limit and a bar hold all the same; what staff said the seller can't take back.
+    // Limits and bans apply even if approval is not required. The seller cannot lift a staff ban.
     check(
         rush_terms(),
         "
@@ -162,7 +162,7 @@ fn an_operator_stops_what_its_seller_has_paused_already() {
         ["open@0", "pause@1000", "resume@2000", "pause@2000", "resume@9000"]
     );
 
-    // Let go by the operator, it waits for the picture that went; who resumes that by hand goes on without.
+    // After the freeze the auction pauses for the lost stream. A manual resume continues without it.
     let seen = Terms {
         pause_without_stream: true,
         ..rush_terms()
@@ -201,7 +201,7 @@ fn a_maximum_that_covers_the_reserve_meets_it() {
     check(terms, "1_000 | ann | max 400 | ok | 300 | ann | 30_500");
 }
 
-/// A sale with three maxima, one of them raised, and one bid that a maximum answered.
+/// A sale with three proxy maxima (one is a raise) and one plain bid that a proxy outbid.
 fn sale() -> (Head, Vec<Line>) {
     let world = check(
         rush_terms(),
@@ -216,7 +216,7 @@ fn sale() -> (Head, Vec<Line>) {
     export(&world)
 }
 
-/// By what they named themselves: ann's 100 and bob's 401 are what maxima made of the price.
+/// Runners-up are ranked by their own maxima, not by the visible prices that their proxy bids produced.
 #[test]
 fn a_second_chance_goes_to_who_named_most_and_for_that() {
     let table = "
@@ -233,7 +233,7 @@ fn a_second_chance_goes_to_who_named_most_and_for_that() {
     assert_eq!((sale.buyer.as_str(), next), ("cyd", vec![("bob", 601), ("ann", 500)]));
 }
 
-/// Makes the hashes of changed lines whole again, as a server would that lies.
+/// Recomputes the hash chain over altered lines, as a dishonest server would.
 fn forge(lines: &mut [Line]) {
     let mut previous = None;
     for line in lines {
@@ -248,7 +248,7 @@ fn maxima_are_opened_and_each_price_follows_from_them() {
     assert_eq!(verify(&head, lines).unwrap().maxima, 3);
     let shown: Vec<_> = head.maxima.iter().map(|m| (m.seq, m.amount)).collect();
     assert_eq!(shown, [(2, 300), (4, 500), (5, 400)]);
-    // While it runs they are sealed, and its prices are believed within an increment.
+    // The maxima stay hidden while the auction is live, so its prices are checked only to within an increment.
     let running = check(rush_terms(), "1_000 | ann | max 300 | ok | 100 | ann | 60_000");
     assert_eq!(running.view().maxima, []);
     type Change = fn(&mut Head, &mut Vec<Line>);
@@ -259,7 +259,7 @@ fn maxima_are_opened_and_each_price_follows_from_them() {
         ("maxima", |h, _| h.maxima.push(Maximum { seq: 3, ..h.maxima[0] })),
         ("maximum", |_, l| l[4].seal = Some([1; 32])),
         ("terms", |h, _| h.rules = 2),
-        // A plain bid of 200 that the maximum answered with 200 at once, as if it had been higher.
+        // The proxy's response to a plain bid of 200 is recorded as 200 instead of 201.
         ("answer", |_, l| l[2].price = 200),
         ("answer", |_, l| (l[2].price, l[2].leader) = (200, Some("bob".into()))),
     ];

@@ -1,4 +1,4 @@
-//! Watermarks, offices, holds: who holds back whose close.
+//! Tests of watermarks, leader epochs and clock stalls.
 
 use super::*;
 
@@ -57,7 +57,7 @@ fn a_backlog_holds_back_its_own_close_and_nobody_elses() {
         Some(Stamp(60_000)),
         "still pending, still due"
     );
-    // What waited is judged at its own stamp, in time; what came after the end is late.
+    // Queued bids execute at their arrival times, so only the one that arrived at the deadline is too late.
     let rest = vec![
         bid("a", 59_990, "ann", 100),
         bid("a", 59_999, "bob", 101),
@@ -99,7 +99,7 @@ fn stamps_out_of_bounds_are_clamped_and_counted() {
     let judged: Vec<u64> = done.verdicts.iter().map(|v| v.ct.0).collect();
     assert_eq!(judged, rows.map(|row| row.1));
     assert_eq!(world.shard.clamped(), rows.iter().map(|row| row.2).sum::<u64>());
-    // A clock that goes back is a clamp, too, and goes nowhere.
+    // An entry whose time goes backwards is clamped too, and does not move the clock.
     world.beat(500);
     assert_eq!((world.shard.top(), world.shard.clamped()), (Stamp(2_000), 4));
 }
@@ -123,13 +123,13 @@ fn entries_that_do_not_follow_are_void() {
         (1, 0, 1, false, 0, 1),   // before its marker
         (1, 0, 0, true, 0, 1),    // the marker
         (1, 0, 1, true, 10, 2),
-        (1, 0, 1, false, 10, 2),  // again
-        (1, 0, 3, false, 10, 2),  // one is missing: everything behind it is void
+        (1, 0, 1, false, 10, 2),  // a duplicate
+        (1, 0, 3, false, 10, 2),  // a gap voids all later entries
         (1, 0, 4, false, 10, 2),
         (1, 0, 2, true, 20, 3),
-        (1, 0, 0, false, 20, 3),  // a marker again
-        (1, 1, 0, true, 20, 1),   // the next turn
-        (1, 0, 3, false, 20, 1),  // of the office before
+        (1, 0, 0, false, 20, 3),  // a duplicate marker
+        (1, 1, 0, true, 20, 1),   // the next sub-epoch
+        (1, 0, 3, false, 20, 1),  // from the previous epoch
         (0, 9, 0, false, 20, 1),  // an older term
         (3, 0, 0, true, 20, 1),
         (1, 1, 1, false, 20, 1),
@@ -170,7 +170,7 @@ fn a_hold_comes_after_all_else_at_its_stamp_in_each_open_auction() {
         stamp: Stamp(500),
         lost_ms: 80,
     }];
-    // `a` is behind: its commands at 500 come in the next entry, and the hold after them.
+    // `a` lags: its commands at 500 come in the next entry, and its stall event follows them.
     let entry = Entry {
         at: Stamp(600),
         behind: behind(&[("a", 500)]),
@@ -214,7 +214,7 @@ fn a_hold_at_the_top_waits_for_the_next_entry() {
 
 #[test]
 fn an_auction_that_opens_at_or_after_a_hold_does_not_declare_it() {
-    // Creation and start wait in the lane while the hold passes.
+    // The create and start commands are still queued when the stall is logged.
     for (start, want) in [(499, 2), (500, 1), (501, 1)] {
         let mut world = two();
         let holds = vec![Hold {
@@ -249,7 +249,7 @@ fn an_auction_that_opens_at_or_after_a_hold_does_not_declare_it() {
 #[test]
 fn reads() {
     let mut world = two();
-    // after | upto -> is a timer due there? Both auctions end at 60,000.
+    // after | upto | whether a timer is due in that range. Both auctions end at 60,000.
     for (after, upto, want) in [
         (None, 59_999, false),
         (None, 60_000, true),

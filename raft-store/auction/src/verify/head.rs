@@ -1,4 +1,4 @@
-//! The head of an export, held against where the replay ended: every field of it, each under its own code.
+//! Compares an export's header with the final state of the replay. Each field has its own error code.
 
 use super::{
     Check, Head, holds,
@@ -8,10 +8,10 @@ use crate::chain;
 use alloc::{format, string::String};
 use core::fmt::Debug;
 
-/// Checks what the head shows; what it fixes was checked with the `open` event.
+/// Checks the claimed state. The fixed terms were already checked against the `open` event.
 pub(super) fn check(head: &Head, end: &Replay<'_>) -> Check {
     let shown = &head.shown;
-    // First how far it goes: an export cut short is told as that.
+    // Check the length first, so that a truncated export is reported as such.
     same("seq", &shown.seq, &end.seq)?;
     same("h", &hex(&shown.h), &hex(&end.hash.unwrap_or(chain::genesis())))?;
     same("ct", &shown.ct, &end.ct)?;
@@ -31,7 +31,7 @@ pub(super) fn check(head: &Head, end: &Replay<'_>) -> Check {
         _ => None,
     };
     same("left_ms", &shown.left_ms, &left)?;
-    // Called off before it began, it may have been announced or not.
+    // An auction cancelled before its start may or may not have been scheduled.
     let waits = match shown.phase.as_str() {
         "closed" if !end.bound => shown.start_at_ms.is_some(),
         phase => phase == "scheduled",
@@ -40,7 +40,7 @@ pub(super) fn check(head: &Head, end: &Replay<'_>) -> Check {
         format!("a start at {:?} while {}", shown.start_at_ms, shown.phase)
     })?;
     reserve(head, end)?;
-    // Each seal's maximum was looked for with its line.
+    // The replay already matched each commitment to its maximum, so only the count is left.
     let due = if end.exact() { end.sealed } else { 0 };
     holds(head.maxima.len() == due, "maxima", || {
         format!("{} maxima are opened where {due} are due", head.maxima.len())
@@ -60,7 +60,7 @@ fn phase(head: &Head, end: &Replay<'_>) -> Check {
     })
 }
 
-/// The reserve is opened exactly when the outcome hung on it, and what is said of it before fits that there is one.
+/// The reserve must be revealed exactly when it decided the outcome, and `reserve_met` must be consistent with it.
 fn reserve(head: &Head, end: &Replay<'_>) -> Check {
     let due = end.seal.is_some() && matches!(end.outcome.as_deref(), Some("sold" | "unsold"));
     holds(head.terms.reserve.is_some() == due, "reserve", || {
@@ -74,7 +74,7 @@ fn reserve(head: &Head, end: &Replay<'_>) -> Check {
         let met = end.bids > 0 && end.price >= reserve.amount;
         return same("reserve_met", &head.shown.reserve_met, &Some(met));
     }
-    // Unbound terms (never live) may have a reserve or not.
+    // Without an `open` event, nothing proves whether there is a reserve.
     let told = head.shown.reserve_met.is_some();
     holds(!end.bound || told == end.seal.is_some(), "reserve_met", || {
         let seal = if end.seal.is_some() { "a" } else { "no" };

@@ -1,4 +1,4 @@
-//! One exported line: which fields its type has, what it binds, and how it comes from an event.
+//! One exported event: the fields allowed for its type, its digest, and conversion from an `Event`.
 
 use super::{Check, Fault, Head, holds};
 use crate::{
@@ -36,7 +36,7 @@ pub struct Line {
     pub stream: Option<String>,
 }
 
-/// Per type: the fields that it must have, and those that it may have. `leader` may stand in any.
+/// Required and optional fields for each event type. `leader` is allowed in all.
 #[rustfmt::skip]
 const FIELDS: [(&str, &[&str], &[&str]); 9] = [
     ("open",   &["digest", "seller"],                          &["actor", "id", "seal"]),
@@ -50,7 +50,7 @@ const FIELDS: [(&str, &[&str], &[&str]); 9] = [
     ("stream", &["stream", "digest"],                          &["actor", "id", "node"]),
 ];
 
-/// A line has what its type has, no more and no less, and no number beyond its bound.
+/// Checks that a line has exactly the fields that its type allows, and that its amounts are in range.
 pub(super) fn fields(line: &Line) -> Check {
     let known = FIELDS.iter().find(|row| row.0 == line.ty);
     let (ty, must, may) = known.ok_or_else(|| ("type", format!("unknown type {:?}", line.ty)))?;
@@ -81,7 +81,7 @@ pub(super) fn fields(line: &Line) -> Check {
     })
 }
 
-/// A line's digest is that of what it says; of the `open` line, that of what the head says is fixed.
+/// Checks a line's digest against its own details or, for `open`, against the terms in the header.
 pub(super) fn digest(head: &Head, line: &Line) -> Check {
     if line.ty != "open" {
         return holds(line.digest == digest_of(line), "digest", || {
@@ -101,7 +101,7 @@ pub(super) fn digest(head: &Head, line: &Line) -> Check {
     })
 }
 
-/// The digest that an `open` line must bear under a head.
+/// The expected digest of an `open` line, given the header.
 pub(crate) fn opening(head: &Head, line: &Line) -> Hash {
     Fixed {
         rules: head.rules,
@@ -117,7 +117,7 @@ pub(crate) fn opening(head: &Head, line: &Line) -> Hash {
     .digest()
 }
 
-/// The digest that a line of another type must bear.
+/// The expected digest of any line other than `open`.
 pub(crate) fn digest_of(line: &Line) -> Option<Hash> {
     if matches!(line.ty.as_str(), "bid" | "raise") {
         return None;
@@ -135,7 +135,7 @@ pub(crate) fn digest_of(line: &Line) -> Option<Hash> {
     told.digest()
 }
 
-/// The chain's cells of a published line.
+/// Converts a published line to the hash chain's canonical fields.
 pub(crate) fn cells(line: &Line) -> Result<chain::Line<'_>, Fault> {
     let actor = line.actor.as_deref().unwrap_or("");
     let leader = line.leader.as_deref().unwrap_or("");
@@ -183,7 +183,6 @@ pub(crate) fn cells(line: &Line) -> Result<chain::Line<'_>, Fault> {
 }
 
 impl From<&Event> for Line {
-    /// The event as it is published.
     fn from(event: &Event) -> Line {
         let text = |id: &Option<Id>| id.as_ref().map(String::from);
         let mut line = Line {

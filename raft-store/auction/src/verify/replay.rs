@@ -1,4 +1,4 @@
-//! The rules, replayed on published lines: what may come, and what it makes of price, leader and deadline.
+//! Replays exported events, checking that each is allowed and has the right price, leading bidder and deadline.
 
 use super::{
     Check, Fault, Head, Line, holds,
@@ -12,7 +12,7 @@ use crate::{
 };
 use alloc::{format, string::String};
 
-/// Where the auction stands.
+/// The auction's phase during the replay.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum At {
     Before,
@@ -21,7 +21,7 @@ pub(super) enum At {
     Closed,
 }
 
-/// The state that the lines so far make.
+/// The state after the lines replayed so far.
 pub(super) struct Replay<'a> {
     head: &'a Head,
     pub(super) at: At,
@@ -34,12 +34,12 @@ pub(super) struct Replay<'a> {
     pub(super) bids: u64,
     pub(super) outcome: Option<String>,
     pub(super) hash: Option<Hash>,
-    /// It was opened: what the head fixes is bound.
+    /// Whether an `open` event has committed to the header's terms.
     pub(super) bound: bool,
     pub(super) seal: Option<Hash>,
-    /// Maxima that are sealed.
+    /// The number of proxy bid commitments seen.
     pub(super) sealed: usize,
-    /// The leader's, as far as it was opened.
+    /// The leading bidder's maximum, as far as it is revealed.
     maximum: Money,
     /// When a stream last came up.
     streamed: Option<u64>,
@@ -96,7 +96,7 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
-    /// Nothing may come after a timer that is due, but what the timer does.
+    /// Checks that no event skips a due timer.
     fn time(&self, line: &Line) -> Check {
         let only_open = line.ty == "open" || (line.ty == "close" && line.outcome.as_deref() == Some("cancelled"));
         match self.at {
@@ -122,7 +122,7 @@ impl<'a> Replay<'a> {
         holds(self.at == At::Live, "phase", || String::from("it is not live"))
     }
 
-    /// Price, leader and deadline stay.
+    /// Checks that the price, leading bidder and deadline are unchanged.
     fn same(&self, line: &Line) -> Check {
         self.same_price(line)?;
         holds(line.leader == self.leader, "leader", || {
@@ -156,13 +156,13 @@ impl<'a> Replay<'a> {
         self.same(line)
     }
 
-    /// Whether all that was hidden is opened, so that each price follows from the lines.
+    /// Whether all hidden amounts are revealed, so that each price can be recomputed exactly.
     pub(super) fn exact(&self) -> bool {
         let over = matches!(self.head.shown.outcome.as_deref(), Some("sold" | "unsold"));
         over && self.head.rules >= SINCE
     }
 
-    /// The maximum behind a line's seal, if it is opened.
+    /// The revealed maximum for a line's commitment, after checking that the two match.
     fn opened(&mut self, line: &Line) -> Result<Option<Money>, Fault> {
         let Some(seal) = &line.seal else { return Ok(None) };
         self.sealed += 1;
@@ -220,7 +220,7 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
-    /// The item goes at its price, at once.
+    /// Checks a buy-now bid.
     fn bought(&mut self, line: &Line) -> Check {
         let right = self.head.terms.buy_now.unwrap_or(0);
         holds(line.price == right && line.leader == line.actor, "price", || {
@@ -230,7 +230,7 @@ impl<'a> Replay<'a> {
         self.cut(line, self.dl - line.ct, 0)
     }
 
-    /// What the maxima make of price and leader, where they are known.
+    /// Recomputes the price and leading bidder from the proxy maxima, if they are revealed.
     fn answered(&mut self, line: &Line, opened: Option<Money>, least: Money) -> Check {
         if !self.exact() {
             return Ok(());
@@ -293,7 +293,7 @@ impl<'a> Replay<'a> {
                 self.maximum = maximum;
                 self.price = self.head.terms.lifted(self.price, maximum);
             }
-            // It may have met the reserve, which nobody knows yet.
+            // The new maximum may have met a reserve that is still hidden.
             None if line.seal.is_some() && self.seal.is_some() && line.price > self.price => self.price = line.price,
             None => {}
         }
@@ -322,7 +322,7 @@ impl<'a> Replay<'a> {
         let At::Paused { since, until } = self.at else {
             return Err(("phase", String::from("it is not paused")));
         };
-        // Nobody's doing: then it is the timer's, or that of a stream that came back.
+        // Without an actor, the cause must be the pause's timer or the stream coming back.
         let streamed = self.streamed == Some(line.ct) && until.is_none();
         let by_itself = until == Some(line.ct) || streamed;
         holds(line.actor.is_some() || by_itself, "actor", || {
@@ -386,12 +386,12 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
-    /// Whom the lot goes to is no one's choice: to the leader, unless a reserve was sealed and isn't met.
+    /// Checks the outcome: the item must go to the leading bidder unless a committed reserve is not met.
     fn sale(&self, outcome: &str) -> Check {
         let kept = match (self.seal, self.head.terms.reserve) {
             (None, _) => false,
             (Some(_), Some(reserve)) => self.price < reserve.amount,
-            (Some(_), None) => return Ok(()), // The head's check says that it must be opened.
+            (Some(_), None) => return Ok(()), // The header check reports the missing reserve.
         };
         let right = if self.leader.is_some() && !kept {
             "sold"

@@ -1,4 +1,4 @@
-//! The model as a process beside this one: its clusters' logs, and logs that proptest makes, through both.
+//! Runs the reference model as a subprocess and compares it with `Shard::apply` on simulated and generated logs.
 //!
 //! ```text
 //!   proptest: auctions, entries ---lines---> python3 model/oracle.py apply --- verdicts, events ---.
@@ -6,10 +6,10 @@
 //!                  '------------------------> Shard::apply --- verdicts, events ----------------> the same
 //! ```
 //!
-//! Generated logs hold what no cluster of the model's makes: stamps out of their bounds, ids of other bodies at any time,
-//! entries out of number, watermarks that lag for long. A failure is shrunk, and printed as the story that shows it.
+//! Generated logs cover what the model's clusters never produce: out-of-range timestamps, ids reused with another body,
+//! entries out of sequence and long-lagging watermarks. A failure is shrunk and printed as a story.
 //!
-//! That a difference would be seen is shown from the other side: the model is run with each of its own planted mistakes.
+//! To prove that the comparison can fail, the model is also run with each of its injected bugs.
 use super::tell;
 use proptest::{prelude::*, sample::select, test_runner::TestRunner};
 use std::{
@@ -24,7 +24,7 @@ fn python(args: &[&str]) -> Command {
     python
 }
 
-/// The model, asked again and again.
+/// A long-running model process that handles one story after another.
 struct Model {
     child: Child,
     asks: ChildStdin,
@@ -47,7 +47,7 @@ impl Model {
         }
     }
 
-    /// The story with the model's answers.
+    /// Returns the story with the model's verdicts and events added.
     fn whole(&mut self, story: &str) -> String {
         self.asks.write_all(story.as_bytes()).unwrap();
         self.asks.flush().unwrap();
@@ -90,7 +90,7 @@ fn auction() -> impl Strategy<Value = String> {
     })
 }
 
-/// A command: how long before `at` it arrived (negative: after), which auction, what, by whom, under which id.
+/// A generated command. `ago` is how long before the entry's `at` it arrived (negative: after).
 #[derive(Clone, Debug)]
 struct Said {
     ago: i64,
@@ -123,15 +123,15 @@ fn said() -> impl Strategy<Value = Said> {
     })
 }
 
-/// What becomes of an entry's name.
+/// How an entry's epoch and sequence number relate to the previous entry's.
 #[derive(Clone, Copy, Debug)]
 enum Name {
     Follows,
-    /// Numbered as if one were missing.
+    /// Skips a sequence number.
     Skips,
-    /// Of the office before.
+    /// Comes from an earlier leader epoch.
     Old,
-    /// A marker of the next office goes before it.
+    /// Follows a marker that opens the next leader epoch.
     Next,
 }
 
@@ -214,7 +214,7 @@ fn stories() -> impl Strategy<Value = String> {
     (auctions, steps).prop_map(|(auctions, steps)| story(&auctions, &steps))
 }
 
-/// Stories through the model (with a mistake planted in it, or none) and through our code; the first difference, shrunk.
+/// The first difference, shrunk, between `Shard` and the model (with an optional injected bug) on generated stories.
 fn first_difference(plant: Option<&str>, cases: u32) -> Option<String> {
     let model = std::cell::RefCell::new(Model::start(plant));
     let config = ProptestConfig {
@@ -224,7 +224,7 @@ fn first_difference(plant: Option<&str>, cases: u32) -> Option<String> {
         ..ProptestConfig::default()
     };
     let mut runner = match std::env::var("RUSHROOM_SEED") {
-        // By default the same stories each time; a seed says which others.
+        // The stories are the same on every run unless a seed is set.
         Ok(seed) => TestRunner::new_with_rng(config, rng(seed.parse().expect("RUSHROOM_SEED is a number"))),
         Err(_) => TestRunner::new_with_rng(config, rng(0)),
     };
@@ -245,14 +245,14 @@ fn from_env(name: &str, default: u32) -> u32 {
     std::env::var(name).map_or(default, |text| text.parse().expect(name))
 }
 
-/// `RUSHROOM_SEEDS=n` makes more of them, `RUSHROOM_SEED=n` others.
+/// `RUSHROOM_SEEDS=n` sets the number of stories, and `RUSHROOM_SEED=n` selects different ones.
 #[test]
 fn generated_logs_come_out_the_same() {
     let difference = first_difference(None, from_env("RUSHROOM_SEEDS", 400));
     assert_eq!(difference, None, "(RUSHROOM_SEED chooses the stories)");
 }
 
-/// Whole clusters of the model's, other ones than those that are kept.
+/// Simulates whole clusters in the model, with other seeds than the recorded runs.
 #[test]
 fn the_models_own_clusters_come_out_the_same() {
     let first = from_env("RUSHROOM_SEED", 20_000);
@@ -267,14 +267,14 @@ fn the_models_own_clusters_come_out_the_same() {
         let one = tell(&story).unwrap_or_else(|difference| panic!("RUSHROOM_SEED={seed}: {difference}"));
         sum = [0, 1, 2, 3].map(|i| sum[i] + one[i]);
     }
-    // One cluster may lose its quorum at once and do little; all of them together may not.
+    // One cluster may lose its quorum early and do little, so check the total.
     assert!(
         sum[0] > 20 * seeds as usize && sum[3] > 5 * seeds as usize,
         "seeds {first} and {seeds} on: clusters that did nothing: {sum:?}"
     );
 }
 
-/// The comparison can fail: each of the model's own mistakes in `apply`, in the model, is a difference.
+/// The comparison detects each bug that is injected into the model's `apply`.
 #[test]
 fn each_mistake_planted_in_the_model_is_a_difference() {
     for plant in [
