@@ -1,21 +1,20 @@
-//! What may be wanted of the map, and why it may be refused: the words of operators.
+//! Requested changes to the cluster map, and the reasons for rejecting them. `plan` implements the changes.
 //!
-//! Each refusal has a code for scripts and a sentence for people. A few may be overridden with a reason, which is kept.
-//!
-//! Deliberately absent: what a change does (`plan`).
+//! Each rejection has a code for scripts and a message for operators. Some can be forced by giving a reason, which is
+//! recorded.
 
 use crate::{Node, NodeId, Origin, Override, ReplicaId, ShardId};
 use std::fmt;
 
-/// Largest weight of a node: beyond it shares would drown in rounding.
+/// Maximum node weight. Above it, small shares would be lost to rounding.
 pub const WEIGHT_MAX: u32 = 10_000;
-/// Longest text that is kept in the map: a name, a reason, an address.
+/// Maximum length of a name, reason or address stored in the map, in characters.
 pub const TEXT_MAX: usize = 200;
 
-/// What somebody wants.
+/// A requested change to the cluster map.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Change {
-    /// A new node (or one that holds nothing, again).
+    /// Adds a node, or adds again one that holds no replicas.
     Join(Node),
     /// A member has lost its data. It gets a fresh meta replica, and the mover replaces its other replicas in place.
     Rejoin {
@@ -24,64 +23,64 @@ pub enum Change {
         /// The meta replica that it has lost.
         replaces: ReplicaId,
     },
-    /// A node has other addresses than it had: its own word when it starts. Its zone, region and weight stay.
+    /// Updates a node's addresses, as it reports them at startup. Its zone, region and weight are unchanged.
     Address(Node),
-    /// It leads nothing, and gives its replicas away where others can take them.
+    /// Moves leadership off a node, and its replicas if other nodes can take them.
     Drain(NodeId),
-    /// It takes shards again.
+    /// Reactivates a draining or lost node.
     Resume(NodeId),
-    /// Its share.
+    /// Sets a node's weight.
     Weight(NodeId, u32),
-    /// It goes for good.
+    /// Removes a node permanently.
     Decommission(NodeId),
-    /// It was silent for too long: its replicas are replaced.
+    /// Marks a node that was unreachable for too long as lost, so that its replicas are replaced.
     Lose(NodeId),
-    /// An exception for one shard.
+    /// Adds a placement override for one shard.
     Override(Override),
-    /// No exception for that shard and node any more.
+    /// Removes the override for a shard and node.
     Lift(ShardId, NodeId),
-    /// One replica to another node, pinned there for a while.
+    /// Moves one replica to another node and pins it there temporarily.
     Move {
-        /// Of which shard.
+        /// The shard.
         shard: ShardId,
-        /// Where it is.
+        /// The source node.
         from: NodeId,
-        /// Where it shall be.
+        /// The target node.
         to: NodeId,
-        /// Who wants it.
+        /// Who requested the move.
         owner: String,
     },
-    /// Everything to where the arithmetic wants it.
+    /// Recomputes the target placement of every shard.
     Rebalance,
-    /// No goal for this shard (or any), and what is under way goes back while it can.
+    /// Drops the target of one shard (or of all), and rolls back moves in progress where that is still possible.
     Cancel(Option<ShardId>),
-    /// Nothing moves.
+    /// Pauses rebalancing.
     Pause,
-    /// Moves go on.
+    /// Resumes rebalancing.
     Go,
-    /// A shard's leadership was handed to whoever could take it: a note for the audit, and nothing else.
+    /// Records a leadership transfer in the audit log. The placement is unchanged.
     HandedOver {
-        /// Which shard.
+        /// The shard.
         shard: ShardId,
-        /// From.
+        /// The previous leader.
         from: NodeId,
     },
-    /// A node is about to be restarted by somebody else: whether it may, and a note for the audit.
+    /// Announces an external restart of a node, so that it is checked for safety and recorded in the audit log.
     Restart(NodeId),
-    /// Shards are copied into a backup: a note for the audit, and nothing else.
+    /// Records a backup in the audit log. The placement is unchanged.
     Copy,
-    /// All nodes may rely on all others to know this version. There is no way back.
+    /// Raises the cluster version. This cannot be undone.
     Upgrade(u32),
-    /// A shard is closed on every node, to be founded anew on one of them. What its replicas have stays on their disks.
+    /// Fences a shard on every node so that it can be recovered on one. The old replicas keep their data.
     Seal {
-        /// Which shard.
+        /// The shard.
         shard: ShardId,
-        /// Where.
+        /// The node that restores it.
         node: NodeId,
-        /// From what.
+        /// The recovery source.
         from: Origin,
     },
-    /// A sealed shard has been founded, and has that one replica: the node's own word, and no operator's.
+    /// Lifts the fence and makes the restored replica the shard's only one. Sent by the node, not by an operator.
     Found(ShardId),
 }
 
@@ -134,7 +133,7 @@ impl fmt::Display for Change {
     }
 }
 
-/// Why a change can't be planned.
+/// Why a change is rejected.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Refusal {
     /// No such node.
@@ -145,78 +144,78 @@ pub enum Refusal {
     Gone(NodeId),
     /// The node id is in use.
     Taken(NodeId),
-    /// The map is full.
+    /// The map holds the maximum number of these objects.
     TooMany(&'static str),
-    /// Fewer nodes than replicas would take shards.
+    /// Fewer nodes would accept shards than the replication factor requires.
     TooFew {
-        /// Nodes that would.
+        /// The number of nodes that would accept shards.
         left: usize,
-        /// Replicas of a shard.
+        /// The required number of replicas per shard.
         wanted: usize,
     },
-    /// Nobody would be left to lead.
+    /// The node is the last one that accepts shards.
     Last(NodeId),
     /// The node has no replica of the shard.
     NotThere(ShardId, NodeId),
     /// The node has a replica of the shard already.
     There(ShardId, NodeId),
-    /// The node takes no shards.
+    /// The node accepts no shards.
     TakesNone(NodeId),
-    /// Two replicas would lie in one zone, though there are enough zones.
+    /// Two replicas would share a zone although there are enough zones.
     SameZone(ShardId, String),
-    /// A move of the shard is under way.
+    /// The shard has a move in progress.
     UnderWay(ShardId),
-    /// Nothing is there to cancel, or it is past the point.
+    /// There is nothing to cancel, or it is too late to roll back.
     NothingToCancel,
-    /// The cluster is at that version, or beyond.
+    /// The cluster is already at this version or a later one.
     NotNewer {
-        /// Its version.
+        /// The current cluster version.
         now: u32,
     },
-    /// A node's build doesn't know that version.
+    /// A node's build does not support the version.
     TooOld {
-        /// Which node.
+        /// The node.
         node: NodeId,
-        /// The newest that it knows.
+        /// The newest version that it supports.
         newest: u32,
-        /// The version.
+        /// The requested version.
         wanted: u32,
     },
-    /// A node doesn't answer, so nobody knows which build it runs.
+    /// A node is unreachable, so its build is unknown.
     Unheard(NodeId),
-    /// The shard's other replicas are given up for good.
+    /// Recovery permanently discards the shard's other replicas.
     GivesUp(ShardId),
-    /// The shard isn't being founded.
+    /// The shard is not being recovered.
     NotSealed(ShardId),
-    /// The shard is being founded anew: nothing else may be done with it.
+    /// The shard is fenced for recovery and accepts no other change.
     Sealed(ShardId),
-    /// Without that node the shard would have no majority that has its log.
+    /// Without the node, the shard would lack a quorum of caught-up replicas.
     NotWhole(ShardId, String),
-    /// A live auction of the shard closes soon, and would be disturbed.
+    /// The change would disturb a live auction that closes soon.
     ClosesSoon {
-        /// Which shard.
+        /// The shard.
         shard: ShardId,
-        /// In so many ms.
+        /// The time until the close.
         in_ms: u64,
     },
-    /// A text is longer than what is kept.
+    /// A string exceeds its length limit.
     TooLong {
-        /// Which.
+        /// The field.
         what: &'static str,
-        /// Characters at most.
+        /// The limit, in characters.
         most: usize,
     },
-    /// The weight is beyond every machine.
+    /// The weight exceeds `WEIGHT_MAX`.
     TooHeavy(u32),
-    /// A guard rail was to be overridden, and nobody said why.
+    /// A change was forced with an empty reason.
     NoReason,
-    /// Nobody took over: as things are now, or in time.
+    /// A leadership transfer is not possible now, or timed out.
     NotNow(ShardId, String),
-    /// The plan is of another version of the map.
+    /// The plan was made for another version of the map.
     Stale {
-        /// The version that it is of.
+        /// The plan's base version.
         of: u64,
-        /// The version now.
+        /// The current version.
         now: u64,
     },
 }
@@ -255,7 +254,7 @@ impl Refusal {
         }
     }
 
-    /// Whether a good reason may override it.
+    /// Whether an operator can override this rejection by giving a reason.
     #[must_use]
     pub fn may_be_forced(&self) -> bool {
         matches!(

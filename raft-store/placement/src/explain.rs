@@ -1,8 +1,7 @@
-//! Why a shard lies where it lies: each node's draw, its zone, its bound, what it was told, and what it holds.
+//! Explains a shard's placement to operators: each node's score, zone, state, load and load bound.
 //!
-//! The same arithmetic as `place`, told instead of applied: what it calls wanted is what a rebalance would set as goal now.
-//!
-//! Deliberately absent: who is alive. The operator's table adds that.
+//! It uses the same algorithm as `place`, so `wanted` is the target that a rebalance would set now. The caller adds
+//! node liveness.
 
 use crate::{
     ClusterMap, Node, NodeId, Override, Rules, ShardId, Standing,
@@ -11,24 +10,24 @@ use crate::{
     rank::{rank_shard, score},
 };
 
-/// One node, for one shard.
+/// One node as a candidate for one shard.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Candidate {
     /// The node.
     pub node: NodeId,
     /// Its zone.
     pub zone: String,
-    /// What it was told.
+    /// Its membership state.
     pub standing: Standing,
     /// Its weight.
     pub weight: u32,
-    /// Its draw; the highest goes first. None: it takes no shards.
+    /// Its rendezvous score, highest first. `None` if it accepts no shards.
     pub score: Option<f64>,
-    /// Its place in the rendezvous order, from 1; none: it takes no shards.
+    /// Its position in the rendezvous order, from 1. `None` if it accepts no shards.
     pub rank: Option<usize>,
-    /// Replicas of auction shards on it.
+    /// The number of auction shard replicas that it holds.
     pub held: u64,
-    /// How many it may hold.
+    /// The maximum number that it may hold.
     pub bound: u64,
     /// Has a replica of the shard.
     pub has: bool,
@@ -36,23 +35,23 @@ pub struct Candidate {
     pub wanted: bool,
 }
 
-/// A shard's place, explained.
+/// The explanation of a shard's placement.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Explained {
     /// The shard.
     pub shard: ShardId,
-    /// Best first; those that take no shards last.
+    /// All nodes, best first. Those that accept no shards come last.
     pub candidates: Vec<Candidate>,
-    /// Its overrides, void ones too.
+    /// Its overrides, including ignored ones.
     pub overrides: Vec<Override>,
-    /// Overrides that don't hold, and why; and what else is to be known.
+    /// The ignored overrides with their reasons, and other notes.
     pub void: Vec<String>,
-    /// Where it is going, if it isn't there.
+    /// Its target nodes, if it has not reached them yet.
     pub goal: Option<Vec<NodeId>>,
 }
 
-/// Shard 0 isn't placed as the others are: who keeps it goes on keeping it while it stays, and others come in the order of a
-/// draw of their own until there are enough.
+/// Shard 0 has its own placement rule: current voters stay, and others are added in a separate rendezvous order until
+/// there are enough.
 fn explain_meta(map: &ClusterMap) -> Explained {
     let (order, wanted) = (meta_order(map), meta_wanted(map));
     let candidate = |node: &Node| {
@@ -85,7 +84,7 @@ fn explain_meta(map: &ClusterMap) -> Explained {
     }
 }
 
-/// Explains a shard's place.
+/// Explains a shard's placement.
 #[must_use]
 pub fn explain(map: &ClusterMap, shard: ShardId, rules: Rules, now_ms: u64) -> Explained {
     if shard == ShardId::META {

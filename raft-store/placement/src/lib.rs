@@ -1,17 +1,17 @@
-//! Which node holds which shard: the words, and the arithmetic that decides it.
+//! Shard placement: the cluster map, and the algorithms that assign replicas to nodes and rebalance them.
 //!
-//! Placement is *computed once*, by the leader of shard 0, and *stored* there as a `ClusterMap` with an epoch; everyone
-//! else reads the map. So floats and library versions can never make two nodes disagree.
+//! The leader of the meta shard (shard 0) computes the placement and stores it there as a `ClusterMap` with an epoch.
+//! All other nodes only read the map, so floating point or library differences cannot make two nodes disagree.
 //!
 //! ```text
-//!   auction id --shard_of--> shard --ClusterMap--> replicas          (every request: one hash, one look-up)
-//!   nodes, weights --rank--> rendezvous order --place--> ClusterMap  (at birth, only at meta's leader)
-//!   ClusterMap, a change --plan--> ClusterMap with a goal            (an operator, or a node that stays dead)
-//!   ClusterMap, what is seen --mover--> next steps                   (at meta's leader, until the goal is reached)
-//!   stream key --rank--> parent and spare of a relay                 (`sfu`)
+//!   auction id --shard_of--> shard --ClusterMap--> replicas          (every request: one hash, one lookup)
+//!   nodes, weights --rank--> rendezvous order --place--> ClusterMap  (at bootstrap, on the meta leader)
+//!   ClusterMap, Change --plan--> ClusterMap with a target placement  (an operator, or a node that stays down)
+//!   ClusterMap, observed state --mover--> next steps                 (on the meta leader, until the target is reached)
+//!   stream key --rank--> a relay's parent and spare                  (`sfu`)
 //! ```
 //!
-//! Deliberately absent: I/O, clocks, liveness. Who is alive is an argument.
+//! The crate does no I/O and reads no clock. Node liveness is an argument.
 
 use std::collections::BTreeMap;
 
@@ -35,11 +35,11 @@ pub use rank::{rank, shard_of};
 pub use restart::{may_hand_over, may_stop};
 pub use steering::{Ended, Move, Origin, Said, Seal, Standing, Steering, Step};
 
-/// A machine's id in the cluster: chosen by the operator, never reused.
+/// A node's id, chosen by the operator and never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct NodeId(pub u64);
 
-/// A shard: one Raft group and the auctions in it. Shard 0 is `meta`, the cluster map; auctions live in 1..=n.
+/// A shard: one Raft group and its auctions. Shard 0 (meta) holds the cluster map, and shards 1..=n hold auctions.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ShardId(pub u32);
 
@@ -48,20 +48,20 @@ impl ShardId {
     pub const META: ShardId = ShardId(0);
 }
 
-/// A replica's id within its group: fresh for every placement, never used twice.
+/// A replica's id within its Raft group. Every placement gets a new one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ReplicaId(pub u64);
 
-/// A node as the map knows it.
+/// A node's entry in the cluster map.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Node {
     /// Its id.
     pub id: NodeId,
-    /// Failure domain: replicas of a shard lie in distinct zones while there are enough.
+    /// The failure domain. A shard's replicas go in distinct zones if there are enough.
     pub zone: String,
     /// Media region: one relay copy per region.
     pub region: String,
-    /// Share of shards, relative; 0: draining.
+    /// Its relative share of shards. With 0 it gets none.
     pub weight: u32,
     /// `host:port` for other nodes (gRPC).
     pub grpc: String,
@@ -71,7 +71,7 @@ pub struct Node {
     pub trunk: String,
 }
 
-/// Where a shard lives.
+/// The replicas of one shard.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Placement {
     /// The first is the preferred leader; the others follow in rendezvous order.
@@ -81,17 +81,17 @@ pub struct Placement {
 /// The cluster map, as stored in shard 0.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ClusterMap {
-    /// Rises with each change.
+    /// Increases whenever the nodes or the placement change.
     pub epoch: u64,
-    /// Number of auction shards (1..=n), fixed at birth.
+    /// The number of auction shards (1..=n), fixed at bootstrap.
     pub shards: u32,
     /// Known nodes.
     pub nodes: BTreeMap<NodeId, Node>,
     /// Shard to replicas.
     pub placement: BTreeMap<ShardId, Placement>,
-    /// Replica ids given so far: the next is one more. Only rises, so that no id is ever used twice.
+    /// The last replica id issued. It only increases, so no id is reused.
     pub replica_ids: u64,
-    /// Where it is going, and how far it got.
+    /// The rebalancing state: target placement and moves in progress.
     pub steering: Steering,
 }
 
@@ -102,7 +102,7 @@ impl ClusterMap {
         shard_of(auction, self.shards)
     }
 
-    /// The replicas of a shard, preferred leader first; none if the map doesn't know it.
+    /// The replicas of a shard, preferred leader first. Empty for an unknown shard.
     #[must_use]
     pub fn replicas_of(&self, shard: ShardId) -> &[(NodeId, ReplicaId)] {
         self.placement.get(&shard).map_or(&[], |placement| &placement.replicas)
@@ -130,19 +130,19 @@ impl ClusterMap {
             .filter_map(move |&shard| Some((shard, self.replica_on(shard, node)?)))
     }
 
-    /// Whether a node takes shards, gives them away, or is gone for good.
+    /// A node's state: active, draining, lost or decommissioned.
     #[must_use]
     pub fn standing(&self, node: NodeId) -> Standing {
         self.steering.standings.get(&node).copied().unwrap_or_default()
     }
 
-    /// What all nodes may rely on all others to know.
+    /// The cluster version, whose features every node is known to support.
     #[must_use]
     pub fn cluster_version(&self) -> u32 {
         self.steering.cluster_version.max(1)
     }
 
-    /// A node's share of shards: none unless it is active.
+    /// A node's effective weight: 0 unless it is active.
     #[must_use]
     pub fn share(&self, node: NodeId) -> u32 {
         match self.standing(node) {
@@ -151,8 +151,7 @@ impl ClusterMap {
         }
     }
 
-    /// The replica of a shard that a node must keep open: one that is placed there, one that is moving there, or one
-    /// that only follows shard 0.
+    /// The replica of a shard that a node must run: a placed replica, the target of a move, or a meta learner.
     #[must_use]
     pub fn seat_on(&self, shard: ShardId, node: NodeId) -> Option<ReplicaId> {
         let one = self.steering.moves.get(&shard);
@@ -174,7 +173,7 @@ impl ClusterMap {
         placed.or_else(coming).or_else(watching)
     }
 
-    /// All replicas that a node must keep open, in order of shard.
+    /// All replicas that a node must run, by shard.
     pub fn seats_on(&self, node: NodeId) -> impl Iterator<Item = (ShardId, ReplicaId)> + '_ {
         self.placement
             .keys()
@@ -188,13 +187,13 @@ impl ClusterMap {
         learner.or_else(|| self.replica_on(ShardId::META, node))
     }
 
-    /// Whether nobody may open a shard now.
+    /// Whether a shard is fenced for recovery, so that no node may open it.
     #[must_use]
     pub fn is_sealed(&self, shard: ShardId) -> bool {
         self.steering.sealed.contains_key(&shard)
     }
 
-    /// A replica id that was never used before.
+    /// Allocates a new replica id.
     pub fn next_replica(&mut self) -> ReplicaId {
         self.replica_ids += 1;
         ReplicaId(self.replica_ids)

@@ -1,27 +1,24 @@
-//! The mover: what is known, what is seen, and from both the next step. Values in, values out.
+//! The placement reconciler: a pure function from the desired and observed cluster state to the next steps.
 //!
 //! ```text
-//!   shard 0 (ClusterMap) --.                        .--> the map, one version on: stored by compare-and-set
-//!                          +--> decide --Decision---+--> work for leaders of groups: tried, may fail, may be repeated
-//!   nodes (Facts) ---------'                        '--> what waits, and for what
+//!   shard 0 (ClusterMap) --.                        .--> the next map version, stored by compare-and-set
+//!                          +--> decide --Decision---+--> work for group leaders, which may fail or be repeated
+//!   nodes (Facts) ---------'                        '--> what each shard is waiting for
 //! ```
 //!
-//! A step is recorded when it is *seen* to be done, and work is only ever the next step of what is recorded. So whoever
-//! dies, whenever, loses nothing but time: the next meta leader looks, and goes on. A membership change that was left
-//! half done is seen as a joint configuration, and settled before anything else. One that no majority has yet is no
-//! change: the group's next leader may never have heard of it. A record that members don't bear out goes back to what
-//! they do.
+//! A step is recorded only after it is observed, and work is only ever the step after the recorded one. A crash at any
+//! point therefore costs only time: the next meta leader polls and continues. A half-finished membership change appears
+//! as a joint configuration and is completed first. An uncommitted one is ignored, because the group's next leader may
+//! not have it. A recorded step that the membership does not confirm is moved back to match.
 //!
-//! Three rules keep it safe. *Ids are fresh*: a replica that comes gets an id that nobody ever had, so that a wiped one
-//! can't vote twice. *Work names what was seen*: a group's leader refuses work that was decided on another membership
-//! than its present one, so a leader of meta that was deposed without noticing can't undo what its successor did.
-//! *Gone means gone*: a replica is dropped from the map only after the group's members no longer name it, and only then
-//! does its node throw it away.
+//! Three rules keep it safe:
+//! - Replica ids are never reused, so a wiped replica cannot vote twice.
+//! - Work is tied to the observed membership, and a group's leader rejects it if the membership has changed. A deposed
+//!   meta leader therefore cannot undo its successor's work.
+//! - A replica is dropped from the map only after it has left the membership, and only then does its node delete it.
 //!
-//! Three more limit the disturbance: at most `per_node` moves load a node, planned work waits a bounded time for a moment
-//! without an imminent close (`quiet`), and nothing begins while moves are paused.
-//!
-//! Deliberately absent: clocks, sockets, openraft. Who is alive and for how long is an argument.
+//! Three more limit disruption: a node takes part in at most `per_node` moves, planned work waits a bounded time for a
+//! moment without an imminent close (`quiet`), and nothing starts while rebalancing is paused.
 
 mod advance;
 mod begin;
@@ -35,23 +32,23 @@ pub use quiet::QuietWaits;
 use crate::{ClusterMap, NodeId, ReplicaId, Rules, ShardId, Standing};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Why a shard is left alone.
+/// The wait reason for a shard with an imminent close.
 const CLOSES_SOON: &str = "a live auction closes soon";
 
 /// How moves are paced.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Limits {
-    /// Moves that may load a node at once.
+    /// Maximum number of concurrent moves per node.
     pub per_node: usize,
     /// Planned work avoids a shard in which a live auction closes within this time.
     pub hot_ms: u64,
     /// Longest total time for which imminent closes delay a shard's planned work.
     pub quiet_wait_ms: u64,
-    /// A new replica has caught up when it lacks at most so many entries.
+    /// A new replica has caught up when it lags by at most this many entries.
     pub lag_max: u64,
-    /// A node that is silent for so many ms is lost, and its replicas are replaced.
+    /// A node that is unreachable for this long is marked lost, and its replicas are replaced.
     pub dead_after_ms: u64,
-    /// How shards are placed.
+    /// Placement parameters.
     pub rules: Rules,
 }
 
@@ -68,25 +65,25 @@ impl Default for Limits {
     }
 }
 
-/// A group, as its leader sees it.
+/// A Raft group's state, as reported by its leader.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct GroupFacts {
-    /// The node that leads.
+    /// The leader's node.
     pub leader: NodeId,
-    /// Who votes: one set, or two while a change is under way.
+    /// The voters: one set, or two in a joint configuration.
     pub voters: Vec<BTreeSet<ReplicaId>>,
-    /// Who follows without a vote.
+    /// The learners.
     pub learners: BTreeSet<ReplicaId>,
-    /// What made its members so isn't on a majority's disks yet: another leader may undo it.
+    /// Whether this membership is uncommitted, so that another leader could revert it.
     pub pending: bool,
-    /// How many entries each other replica lacks, as far as its leader knows.
+    /// Each other replica's lag in entries, as far as the leader knows.
     pub lag: BTreeMap<ReplicaId, u64>,
-    /// When the first of its live auctions closes, ms from now.
+    /// The time until its next live auction closes.
     pub closes_in_ms: Option<u64>,
 }
 
 impl GroupFacts {
-    /// Whether its members are being changed, so that nothing is to be concluded from them.
+    /// Whether a membership change is in progress, so that no decision can rely on the membership.
     pub(crate) fn is_changing(&self) -> bool {
         self.pending || self.voters.len() > 1
     }
@@ -95,7 +92,7 @@ impl GroupFacts {
         self.closes_in_ms.is_some_and(|in_ms| in_ms <= window_ms)
     }
 
-    /// All who vote, before or after a change that is half done.
+    /// All voters, from both sets of a joint configuration.
     pub(crate) fn voting(&self) -> BTreeSet<ReplicaId> {
         self.voters.iter().flatten().copied().collect()
     }
@@ -109,53 +106,53 @@ impl GroupFacts {
     }
 }
 
-/// What was seen.
+/// The observed cluster state from one poll.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Facts {
-    /// Wall time, ms.
+    /// The current Unix time.
     pub now_ms: u64,
-    /// For how long each node has been silent; a node that isn't named was never looked at.
+    /// How long each node has been unreachable. Nodes that were never polled are absent.
     pub silent_ms: BTreeMap<NodeId, u64>,
-    /// The version of the map by which each node that answered has taken and left its seats.
+    /// For each node that responded, the map version according to which it has opened and closed its replicas.
     pub knows: BTreeMap<NodeId, u64>,
-    /// The replicas that each node that answered has open.
+    /// The open replicas of each node that responded.
     pub seats: BTreeMap<NodeId, BTreeMap<ShardId, ReplicaId>>,
-    /// The groups that have a leader that answered.
+    /// The groups whose leader responded.
     pub groups: BTreeMap<ShardId, GroupFacts>,
     /// How long each shard's work has waited for a quiet moment.
     pub quiet_waits: QuietWaits,
 }
 
 impl Facts {
-    /// The node answered the last look.
+    /// Whether the node responded to the last poll.
     #[must_use]
     pub fn alive(&self, node: NodeId) -> bool {
         self.seats.contains_key(&node)
     }
 }
 
-/// What a group's leader is asked to do.
+/// An operation for a group's leader.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Work {
-    /// Let a replica on a node follow.
+    /// Adds a replica on a node as a learner.
     AddLearner(ReplicaId, NodeId),
-    /// Give a follower a vote.
+    /// Promotes a learner to a voter.
     Promote(ReplicaId),
-    /// Give leadership to another node: to this one, if it can lead.
+    /// Transfers leadership, to the given node if it can lead.
     HandOver(Option<NodeId>),
-    /// Take a replica's vote; `keep`: it goes on following.
+    /// Removes a replica, or demotes it to a learner.
     Remove {
-        /// Which.
+        /// The replica.
         replica: ReplicaId,
-        /// As a follower.
+        /// Whether it stays as a learner.
         keep: bool,
     },
-    /// Finish a change that was left half done.
+    /// Completes a half-finished membership change by leaving the joint configuration.
     Settle,
 }
 
 impl Work {
-    /// The word for it.
+    /// The operation's display name.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -168,20 +165,20 @@ impl Work {
     }
 }
 
-/// What comes of a look.
+/// The result of one reconciliation pass.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Decision {
-    /// The map to store before anything else, if it changes.
+    /// The new map, if it changed. Store it before doing any of the work.
     pub map: Option<ClusterMap>,
-    /// What is new in it, a line each, for the log and the audit.
+    /// One line per change, for the log and the audit log.
     pub news: Vec<String>,
-    /// What leaders of groups are asked to do.
+    /// Operations for group leaders, as (shard, leader, operation).
     pub work: Vec<(ShardId, NodeId, Work)>,
-    /// What a move waits for, or what a draining node leads.
+    /// What each blocked move or leadership transfer is waiting for.
     pub waits: BTreeMap<ShardId, String>,
 }
 
-/// One look's decision.
+/// Runs one reconciliation pass.
 #[must_use]
 pub fn decide(map: &ClusterMap, facts: &Facts, limits: &Limits) -> Decision {
     let mut run = Run {
@@ -211,7 +208,7 @@ pub fn decide(map: &ClusterMap, facts: &Facts, limits: &Limits) -> Decision {
     out
 }
 
-/// A decision in the making.
+/// The working state of one pass.
 struct Run<'a> {
     map: ClusterMap,
     facts: &'a Facts,
@@ -234,13 +231,13 @@ impl Run<'_> {
         }
     }
 
-    /// Whether `voters` would have a majority among nodes that answer.
+    /// Whether a majority of `voters` is running on reachable nodes.
     fn majority_alive(&self, shard: ShardId, voters: &BTreeSet<ReplicaId>) -> bool {
         let open = voters.iter().filter(|replica| self.is_open(shard, **replica));
         open.count() * 2 > voters.len()
     }
 
-    /// Nodes that no look reached for too long are lost, if the others can carry their shards.
+    /// Marks nodes that were unreachable for too long as lost, if other nodes can take their shards.
     fn lose_the_silent(&mut self) {
         let silent: Vec<NodeId> = self
             .facts
@@ -254,7 +251,7 @@ impl Run<'_> {
             .collect();
         for node in silent {
             let change = crate::Change::Lose(node);
-            // Refused: there is nobody to take its shards. That is looked at again.
+            // The plan is rejected if no node can take the shards. The next pass tries again.
             if let Ok(plan) = crate::plan(&self.map, &change, self.limits.rules, self.facts.now_ms, None) {
                 self.map = plan.map;
                 self.news(format!("node {} was silent for too long: it is lost", node.0));
@@ -262,8 +259,8 @@ impl Run<'_> {
         }
     }
 
-    /// A node that has gone for good and holds nothing stops following shard 0, once it has closed what it held. (One that
-    /// is lost goes on: it must hear of it when it comes back.)
+    /// Removes a decommissioned node's meta learner once the node has closed all its other replicas. A lost node stays
+    /// a learner, so that it learns its state when it returns.
     fn forget_the_gone(&mut self) {
         let watchers: Vec<NodeId> = self.map.steering.watchers.keys().copied().collect();
         for node in watchers {
@@ -277,8 +274,8 @@ impl Run<'_> {
         }
     }
 
-    /// Groups whose members aren't what the map says: half-done changes are settled, strangers sent away, watchers of
-    /// shard 0 let in. Looks at the map as it is stored, not as it is about to be.
+    /// Repairs memberships that differ from the map: completes joint configurations, removes stray replicas and adds
+    /// meta learners. Uses the stored map, not the one that this pass is building.
     fn tidy_groups(&mut self, stored: &ClusterMap) {
         for (shard, group) in &self.facts.groups {
             if self.out.work.iter().any(|work| work.0 == *shard) {
@@ -316,7 +313,7 @@ impl Run<'_> {
                     continue;
                 }
             }
-            // A vote that was given late, when the move that it was for had been taken back.
+            // A stray voter comes from a promotion that took effect after its move was rolled back.
             let voters = group.voters.iter().flatten();
             let members = group.learners.iter().filter(|replica| !known.contains_key(replica));
             let stranger = members.chain(voters.filter(|replica| !placed.contains_key(replica)));
@@ -326,7 +323,7 @@ impl Run<'_> {
         }
     }
 
-    /// A replica that has no place in the group is removed. Only a running voter waits for a quiet moment.
+    /// Removes a stray replica from its group. Only a running voter waits for a quiet moment.
     fn send_away(&mut self, shard: ShardId, group: &GroupFacts, replica: ReplicaId, keep: bool) {
         let mut left = group.voting();
         let votes = left.remove(&replica);
@@ -343,7 +340,7 @@ impl Run<'_> {
         }
     }
 
-    /// What a draining node leads goes to others.
+    /// Transfers leadership away from nodes that are not active.
     fn relieve_draining(&mut self) {
         if self.map.steering.paused {
             return;
@@ -357,7 +354,7 @@ impl Run<'_> {
                 continue;
             }
             let mut others = self.map.replicas_of(*shard).iter().map(|replica| replica.0);
-            // Another that drains would hand it back at once.
+            // Choose an active node, because another draining node would transfer it straight back.
             let to = others.find(|node| self.map.share(*node) > 0 && self.facts.alive(*node));
             let why = match to {
                 _ if self.awaits_quiet(*shard) && !forced => CLOSES_SOON,
@@ -367,7 +364,7 @@ impl Run<'_> {
                 }
                 None => "an active node with a replica to answer",
             };
-            // A move of the shard may have said already what it waits for itself.
+            // Keep the wait reason of the shard's move, if it has one.
             if !self.out.waits.contains_key(shard) {
                 self.wait(*shard, why);
             }

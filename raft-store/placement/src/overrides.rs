@@ -1,30 +1,30 @@
-//! Exceptions to the arithmetic: what an operator wants of one shard, who wants it, and for how long.
+//! Operator overrides of a shard's computed placement, each with an owner and an expiry.
 //!
-//! The balancer's table over rendezvous order, as in Ceph's upmap, with its lesson: an exception that was right once may
-//! put two replicas on one machine later. So each is looked at again whenever a goal is computed; one that is expired,
-//! names a node that doesn't take shards, or would spoil the spread over zones is left out, and the plan says so.
+//! They form an exception table on top of rendezvous hashing, like Ceph's upmap. A once valid exception can later put
+//! two replicas in one failure domain, so each is rechecked whenever a target is computed. It is ignored, with a
+//! warning, if it has expired, names a node that accepts no shards, or would break zone diversity.
 //!
-//! Deliberately absent: erasing them. What is void today may hold again tomorrow; `plan` drops the expired ones.
+//! An ignored override can become valid again, so it is kept. `plan` drops only the expired ones.
 
 use crate::{ClusterMap, NodeId, ShardId};
 use std::collections::BTreeSet;
 
-/// Most overrides.
+/// Maximum number of overrides in the map.
 pub(crate) const OVERRIDES_MAX: usize = 1024;
 
-/// What is wanted of a shard.
+/// A placement constraint for one shard.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Wish {
-    /// A replica on this node.
+    /// Keep a replica on this node.
     Pin(NodeId),
-    /// None there.
+    /// Keep no replica on this node.
     Exclude(NodeId),
-    /// The leader there, if a replica is.
+    /// Prefer this node as the leader, if it has a replica.
     PreferLeader(NodeId),
 }
 
 impl Wish {
-    /// The node that it speaks of.
+    /// The node that the constraint refers to.
     #[must_use]
     pub fn node(self) -> NodeId {
         match self {
@@ -32,7 +32,7 @@ impl Wish {
         }
     }
 
-    /// The word for it.
+    /// The constraint's display name.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -43,20 +43,20 @@ impl Wish {
     }
 }
 
-/// One exception.
+/// One placement override.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Override {
-    /// Of which shard.
+    /// The shard.
     pub shard: ShardId,
-    /// What.
+    /// The constraint.
     pub wish: Wish,
-    /// Who wants it.
+    /// Who requested it.
     pub owner: String,
-    /// Until when, wall time in ms.
+    /// Unix time at which it expires.
     pub until_ms: u64,
 }
 
-/// What holds of a shard's overrides now.
+/// The constraints currently in force for a shard.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Holding {
     pub(crate) pins: Vec<NodeId>,
@@ -64,7 +64,7 @@ pub(crate) struct Holding {
     pub(crate) leader: Option<NodeId>,
 }
 
-/// The overrides of a shard that hold, and why each other one doesn't.
+/// Returns a shard's active constraints, and a warning for each ignored override.
 pub(crate) fn holding(map: &ClusterMap, shard: ShardId, replicas: usize, now_ms: u64) -> (Holding, Vec<String>) {
     let (mut holding, mut void) = (Holding::default(), Vec::new());
     let zone = |node: NodeId| map.nodes.get(&node).map(|known| known.zone.as_str());
@@ -97,7 +97,7 @@ pub(crate) fn holding(map: &ClusterMap, shard: ShardId, replicas: usize, now_ms:
             (None, Wish::PreferLeader(node)) => holding.leader = Some(node),
         }
     }
-    // Excluding all but fewer than the replicas would shrink the shard: then exclusions are left out, all of them.
+    // If the exclusions leave fewer nodes than replicas, ignore them all instead of shrinking the shard.
     let left = taking.iter().filter(|node| !holding.excluded.contains(node)).count();
     if !holding.excluded.is_empty() && left < replicas.min(taking.len()) {
         holding.excluded.clear();
@@ -117,7 +117,7 @@ mod tests {
 
     const SHARD: ShardId = ShardId(1);
 
-    /// Six shards of three replicas on four nodes, each in a zone of its own.
+    /// Six shards with three replicas each, on four nodes in four zones.
     fn born() -> ClusterMap {
         let node = |id| Node {
             id: NodeId(id),
@@ -150,7 +150,7 @@ mod tests {
         format!("shard 1: {word} {node} of ann is left out: it has expired")
     }
 
-    /// Whether a wish until `until_ms` holds at `now_ms`, to the arithmetic and to who asks why a shard is where it is.
+    /// Checks whether an override that expires at `until_ms` is active at `now_ms`, in both `holding` and `explain`.
     fn check(wish: Wish, until_ms: u64, now_ms: u64, holds: bool) {
         let what = format!("{wish:?} until {until_ms}, at {now_ms}");
         let mut map = born();
@@ -186,14 +186,14 @@ mod tests {
         }
     }
 
-    /// Any plan forgets what is over; one that computes goals has the shard go home, too.
+    /// Every plan drops expired overrides. A plan that recomputes targets also moves the shard back.
     #[test]
     fn a_plan_after_its_end_forgets_a_wish_and_the_shard_goes_home() {
         let home = born();
         let away = home.preferred_leader(SHARD).unwrap();
         let wanted = Change::Override(until(Wish::Exclude(away), 1_000));
         let mut map = plan(&home, &wanted, Rules::default(), 0, None).unwrap().map;
-        // It went: the move is over, and the goal with it.
+        // Simulate the completed move, which clears the target.
         let goal = map.steering.goal.remove(&SHARD).unwrap();
         let spare = *goal
             .iter()
@@ -250,7 +250,7 @@ mod tests {
         check(year, now, year);
         check(year + 1, now, year);
         check(u64::MAX, now, year);
-        // Where there is no year left.
+        // The one-year limit saturates.
         check(u64::MAX, u64::MAX - 1, u64::MAX);
     }
 }

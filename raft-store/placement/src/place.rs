@@ -1,17 +1,17 @@
-//! Which nodes get which shard: the first of the rendezvous order that lie in distinct zones and have room.
+//! Assigns replicas to nodes by rendezvous hashing with bounded loads and zone diversity.
 //!
-//! Pure rendezvous order balances badly at a hundred shards (measured: the fullest of nine nodes holds 1.3-1.45 times
-//! its share), so each node has a bound of 1.10 times its share by weight; who is full is skipped. Three wishes in order
-//! of strength: distinct nodes (always), distinct zones (while there are enough), the bound (while both others allow).
-//! With four nodes in three zones the lone nodes of two zones must hold everything, bound or not: losing a zone must
-//! never lose two replicas.
+//! Plain rendezvous hashing balances poorly with a hundred shards (measured: the fullest of nine nodes holds 1.3-1.45
+//! times its share). Each node is therefore capped at 1.10 times its weighted share, and full nodes are skipped. The
+//! constraints, strongest first, are distinct nodes (always), distinct zones (if there are enough) and the load bound.
+//! With four nodes in three zones, the two nodes that are alone in their zones hold every shard regardless of the
+//! bound, because losing a zone must never lose two replicas.
 //!
-//! Operators' overrides go before the order: pins first, exclusions never. A node that drains is not chosen, but keeps what
-//! nobody else can take: a drain never leaves a shard with fewer replicas.
+//! Operator overrides take precedence: pinned nodes are chosen first and excluded nodes never. A draining node is not
+//! chosen, but keeps replicas that no other node can take, so a drain never reduces a shard's replica count.
 //!
-//! Leaders are then spread: of a shard's replicas the one that leads least (by weight) so far is put first.
+//! Each shard's preferred leader is then the replica whose node leads the fewest shards so far, relative to its weight.
 //!
-//! Deliberately absent: moving. `place` says what should be; the mover gets there one step at a time.
+//! This module only computes the target placement. `mover` reaches it one step at a time.
 
 use crate::{
     ClusterMap, NodeId, Placement, ShardId, Standing,
@@ -20,12 +20,12 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How shards are placed.
+/// Placement parameters.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Rules {
-    /// Replicas of each shard (fewer if there are fewer nodes).
+    /// The replication factor. Shards get fewer replicas if there are fewer nodes.
     pub replicas: usize,
-    /// What a node may hold, in parts per million of its share by weight.
+    /// A node's load bound, in parts per million of its weighted share.
     pub bound_ppm: u64,
 }
 
@@ -38,10 +38,10 @@ impl Default for Rules {
     }
 }
 
-/// The placement of shards 1..=`map.shards` on the nodes of `map`: the same map with `placement` renewed and the epoch
-/// raised, if anything changed. Replicas that stay keep their ids, new ones get fresh ids. What is placed of shard 0
-/// stays: where the map itself lives isn't decided by the map. For a cluster that is being born: where groups live
-/// already, replicas must be moved (`plan`, `mover`).
+/// Returns `map` with shards 1..=`map.shards` placed on its nodes, and a higher epoch if anything changed.
+///
+/// Replicas that stay keep their ids, and new ones get new ids. Shard 0's placement is left unchanged. Use this only at
+/// bootstrap: existing Raft groups must be moved with `plan` and `mover`.
 #[must_use]
 pub fn place(map: &ClusterMap, rules: Rules) -> ClusterMap {
     let mut next = map.clone();
@@ -59,7 +59,7 @@ pub fn place(map: &ClusterMap, rules: Rules) -> ClusterMap {
     next
 }
 
-/// The nodes that each auction shard should have, leader first; and which overrides were left out, and why.
+/// Each auction shard's target nodes, leader first, and a warning for each ignored override.
 pub(crate) fn wanted(map: &ClusterMap, rules: Rules, now_ms: u64) -> (BTreeMap<ShardId, Vec<NodeId>>, Vec<String>) {
     let mut void = Vec::new();
     let held: BTreeMap<ShardId, Holding> = (1..=map.shards)
@@ -83,7 +83,7 @@ fn choose(map: &ClusterMap, rules: Rules, wishes: &BTreeMap<ShardId, Holding>) -
         let mut picked = wish.pins.clone();
         let zone = |node: &NodeId| map.nodes.get(node).map_or("", |known| known.zone.as_str());
         let mut zones: BTreeSet<&str> = picked.iter().map(zone).collect();
-        // Strictest wish first; what a pass can't fill the next one may.
+        // Start with all constraints, and relax them until the shard has enough replicas.
         for (distinct_zones, bounded) in [(true, true), (true, false), (false, true), (false, false)] {
             for &node in order.iter().filter(|node| !wish.excluded.contains(node)) {
                 let full = held.get(&node).copied().unwrap_or(0) >= bounds.get(&node).copied().unwrap_or(0);
@@ -99,7 +99,7 @@ fn choose(map: &ClusterMap, rules: Rules, wishes: &BTreeMap<ShardId, Holding>) -
             *held.entry(*node).or_default() += 1;
         }
         picked.sort_by_key(|node| order.iter().position(|other| other == node));
-        // Whoever drains keeps what nobody else can take.
+        // A draining node keeps a replica that no other node can take.
         let stays = map.replicas_of(shard).iter().map(|replica| replica.0);
         let stays = stays.filter(|node| map.standing(*node) == Standing::Draining);
         let missing = rules.replicas.saturating_sub(picked.len());
@@ -109,7 +109,7 @@ fn choose(map: &ClusterMap, rules: Rules, wishes: &BTreeMap<ShardId, Holding>) -
     chosen
 }
 
-/// How many replicas each node may hold: its share by weight times the bound, rounded up.
+/// The maximum replica count of each node: its weighted share times the bound, rounded up.
 pub(crate) fn bounds(map: &ClusterMap, rules: Rules) -> BTreeMap<NodeId, u64> {
     let share = |node: &NodeId| u128::from(map.share(*node));
     let taking: Vec<NodeId> = map.nodes.keys().copied().filter(|node| share(node) > 0).collect();
@@ -121,7 +121,7 @@ pub(crate) fn bounds(map: &ClusterMap, rules: Rules) -> BTreeMap<NodeId, u64> {
     taking.iter().map(|node| (*node, bound(node))).collect()
 }
 
-/// Puts one node of each shard first, so that leaderships are spread by weight; rendezvous order decides ties.
+/// Puts each shard's preferred leader first, balancing leadership by weight. Rendezvous order breaks ties.
 fn spread_leaders(
     map: &ClusterMap,
     chosen: BTreeMap<ShardId, Vec<NodeId>>,
@@ -130,7 +130,7 @@ fn spread_leaders(
     let mut leads: BTreeMap<NodeId, u64> = BTreeMap::new();
     let mut spread = BTreeMap::new();
     for (shard, mut nodes) in chosen {
-        // (leads + 1) / weight, compared without fractions; who takes no shards leads only where nobody else can.
+        // (leads + 1) / weight in fixed point. A node that accepts no shards leads only as a last resort.
         let load = |node: &NodeId| {
             let share = u128::from(map.share(*node));
             let leads = u128::from(leads.get(node).copied().unwrap_or(0));
@@ -186,7 +186,7 @@ mod tests {
             .collect()
     }
 
-    /// The dumbest correct placement: for each shard try every way of picking nodes from the whole order, wish by wish.
+    /// A naive reference implementation: for each replica, scan the whole order once per set of constraints.
     fn naive(map: &ClusterMap, rules: Rules) -> BTreeMap<ShardId, BTreeSet<NodeId>> {
         let total: u64 = map.nodes.values().map(|n| u64::from(n.weight)).sum();
         let alive = map.nodes.values().filter(|n| n.weight > 0).count();
@@ -249,11 +249,11 @@ mod tests {
                 prop_assert_eq!(in_zones.len(), 3.min(zones.len()), "zones of {:?}", shard);
                 prop_assert!(placement.replicas.iter().all(|r| ids.insert(r.1)), "a replica id twice");
             }
-            // Placed again, nothing changes: not even the epoch.
+            // Placement is idempotent, including the epoch.
             prop_assert_eq!(place(&placed, Rules::default()), placed);
         }
 
-        /// A drained node loses all, and whatever stays keeps its replica id; no id is ever given again.
+        /// A drained node loses all its replicas, the other replicas keep their ids, and no id is reused.
         #[test]
         fn ids_are_never_used_twice(map in cluster(), drained in 1u64..9) {
             let before = place(&map, Rules::default());
@@ -271,7 +271,7 @@ mod tests {
                     }
                 }
             }
-            // Back again: fresh ids, not the old ones.
+            // A node that returns gets new replica ids.
             let mut back = after;
             back.nodes.clone_from(&before.nodes);
             let back = place(&back, Rules::default());
@@ -303,7 +303,7 @@ mod tests {
         );
     }
 
-    /// How many of 128 * 3 replicas move when a tenth node joins nine, and when it leaves again.
+    /// Bounds how many of 128 * 3 replicas move when a tenth node joins.
     #[test]
     fn a_new_node_moves_little() {
         let zone = |id: u64| ["a", "b", "c"][id as usize % 3];
@@ -321,7 +321,7 @@ mod tests {
         };
         let onto_it = after.shards_on(NodeId(10)).count();
         let all = moved(&before, &after);
-        // Its fair share is 38; the bound lets some others move along.
+        // Its fair share is 38. The load bound displaces some other replicas too.
         assert!((20..=43).contains(&onto_it), "{onto_it} onto the new node");
         assert!(all <= 96, "{all} of 384 replicas moved");
         assert!(after.epoch == before.epoch + 1 && before.epoch == 1);

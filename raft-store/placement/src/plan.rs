@@ -1,16 +1,15 @@
-//! From a change that somebody wants to a goal that can be read before it is applied.
+//! Turns a requested change into a plan that an operator can review before it is applied.
 //!
 //! ```text
-//!   map + Change --plan--> Plan { map with the goal, moves and reasons, warnings } --apply: compare-and-set--> shard 0
-//!                   '----> Refusal: what it would break, and whether a reason may override that
+//!   map + Change --plan--> Plan { map with the targets, moves and reasons, warnings } --compare-and-set--> shard 0
+//!                   '----> Refusal: what the change would break, and whether it can be forced
 //! ```
 //!
-//! A plan is of one version of the map: applied to another it is refused, so what an operator read is what happens. Goals
-//! are stored, not recomputed: a node that restarts with another build can't change its mind about where shards belong.
+//! A plan is tied to one map version and is rejected on any other, so what the operator reviewed is what happens.
+//! Targets (`goal`) are stored, not recomputed, so a node that restarts with another build cannot change them.
 //!
-//! Two replicas of a shard are never changed at once: a shard that must give up two goes one after the other.
-//!
-//! Deliberately absent: liveness and auctions. Whether a step may be taken *now* is `mover`'s question.
+//! A shard changes one replica at a time. Planning ignores node liveness and auctions: `mover` decides when each step
+//! is safe.
 
 mod seal;
 
@@ -20,47 +19,47 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Most nodes that the map holds, the gone ones included.
+/// Maximum number of nodes in the map, including decommissioned ones.
 pub const NODES_MAX: usize = 256;
-/// Voters of shard 0 that the cluster grows to by itself.
+/// The number of voters that shard 0 grows to automatically.
 pub const META_VOTERS: usize = 5;
-/// Longest time for which an override may be wanted, ms: a year.
+/// Maximum lifetime of an override: one year.
 pub const OVERRIDE_MAX_MS: u64 = 365 * 24 * 3_600_000;
-/// How long a shard stays where an operator moved it, ms: seven days.
+/// How long a manually moved replica stays pinned: seven days.
 pub const MOVED_FOR_MS: u64 = 7 * 24 * 3_600_000;
 
-/// One replica that would move.
+/// One replica move in a plan.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PlannedMove {
-    /// Of which shard.
+    /// The shard.
     pub shard: ShardId,
-    /// Away from; none: the shard gains a replica.
+    /// The source node. `None` if the move only adds a replica.
     pub from: Option<NodeId>,
-    /// To; none: the shard loses one.
+    /// The target node. `None` if the move only removes a replica.
     pub to: Option<NodeId>,
-    /// Why.
+    /// Why the replica moves.
     pub reason: String,
 }
 
-/// What would become of the map.
+/// The effect that a change would have.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Plan {
-    /// The version that it is of.
+    /// The map version that the plan is based on.
     pub base: u64,
-    /// The map with the change and its goal, one version on.
+    /// The next version of the map, with the change and the new targets.
     pub map: ClusterMap,
-    /// What would move, shard by shard.
+    /// The replica moves, by shard.
     pub moves: Vec<PlannedMove>,
-    /// Leaders that would change: shard, who is preferred now, who would be.
+    /// Changes of preferred leader, as (shard, current, planned).
     pub leaders: Vec<(ShardId, Option<NodeId>, Option<NodeId>)>,
-    /// What an operator should know.
+    /// Warnings for the operator.
     pub warnings: Vec<String>,
 }
 
-/// Plans a change. `force` is an operator's reason to override what may be overridden.
+/// Plans a change. `force` is the operator's reason for overriding the checks that can be forced.
 ///
 /// # Errors
-/// When it can't be done, or would break what no reason overrides.
+/// If the change is invalid, or fails a safety check that was not or cannot be forced.
 pub fn plan(
     map: &ClusterMap,
     change: &Change,
@@ -103,17 +102,18 @@ pub fn plan(
     })
 }
 
-/// Which goals a change renews.
+/// The shards whose targets a change recomputes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Scope {
     All,
     One(ShardId),
-    /// The change has set the goal itself.
+    /// The change has set the target itself.
     Set,
     Nothing,
 }
 
-/// Makes the change itself. A refusal that a reason may override comes with the edit done and its scope.
+/// Applies the change to `next`. After a rejection that can be forced, the edit is complete and the error has its
+/// scope.
 fn edit(next: &mut ClusterMap, change: &Change, rules: Rules, now_ms: u64) -> Result<Scope, (Refusal, Scope)> {
     let hard = |refusal| (refusal, Scope::Nothing);
     let scope = match change {
@@ -202,7 +202,7 @@ fn light(weight: u32) -> Result<(), Refusal> {
     }
 }
 
-/// Texts go into the map as they are, and the map to every node with each change.
+/// Limits a string's length, because every change sends the whole map to every node.
 fn short(what: &'static str, text: &str) -> Result<(), Refusal> {
     match text.chars().nth(TEXT_MAX) {
         None => Ok(()),
@@ -210,7 +210,7 @@ fn short(what: &'static str, text: &str) -> Result<(), Refusal> {
     }
 }
 
-/// Everything in a change that somebody wrote.
+/// Validates all user-supplied strings in a change.
 fn short_texts(change: &Change, force: Option<&str>) -> Result<(), Refusal> {
     if force.is_some_and(|reason| reason.trim().is_empty()) {
         return Err(Refusal::NoReason);
@@ -234,7 +234,7 @@ fn join(next: &mut ClusterMap, node: &Node) -> Result<Scope, Refusal> {
     light(node.weight)?;
     if next.nodes.contains_key(&node.id) {
         known(next, node.id)?;
-        // Whoever holds nothing that counts may come again, under a fresh replica id: it may have lost its disk.
+        // A node that holds at most a meta learner may join again. It gets a new replica id in case it lost its disk.
         let watcher = next.steering.watchers.get(&node.id).copied();
         if next.seats_on(node.id).any(|seat| Some(seat.1) != watcher) || next.steering.moves_of(node.id) > 0 {
             return Err(Refusal::Taken(node.id));
@@ -324,7 +324,7 @@ fn add_override(next: &mut ClusterMap, o: Override) -> Result<Scope, Refusal> {
     Ok(Scope::One(shard))
 }
 
-/// An operator's move: a pin and an exclusion, so that a later rebalance leaves it alone until they expire.
+/// A manual move. It adds a pin and an exclusion, so that rebalancing does not undo it until they expire.
 fn move_one(
     next: &mut ClusterMap,
     (shard, from, to): (ShardId, NodeId, NodeId),
@@ -399,7 +399,7 @@ fn cancel(next: &mut ClusterMap, shard: Option<ShardId>) -> Result<Scope, Refusa
     }
 }
 
-/// Renews goals; tells which overrides were left out.
+/// Recomputes the targets in `scope`. Returns a warning for each ignored override.
 fn set_goals(next: &mut ClusterMap, rules: Rules, now_ms: u64, scope: Scope) -> Vec<String> {
     let (mut goals, void) = wanted(next, rules, now_ms);
     match scope {
@@ -415,7 +415,7 @@ fn set_goals(next: &mut ClusterMap, rules: Rules, now_ms: u64, scope: Scope) -> 
     void
 }
 
-/// Computes one shard's goal anew: what it was made for has changed meanwhile.
+/// Recomputes one shard's target after it has become outdated.
 pub(crate) fn renew_goal(next: &mut ClusterMap, shard: ShardId, rules: Rules, now_ms: u64) {
     let nodes = match shard {
         ShardId::META => Some(meta_wanted(next)),
@@ -428,7 +428,7 @@ pub(crate) fn renew_goal(next: &mut ClusterMap, shard: ShardId, rules: Rules, no
 
 fn set_goal(next: &mut ClusterMap, shard: ShardId, nodes: Vec<NodeId>) {
     if let Some(one) = next.steering.moves.get_mut(&shard) {
-        // What the new goal doesn't want turns back while that is free.
+        // Roll back a move that contradicts the new target, as long as the voters have not changed.
         let unwanted =
             one.to.is_some_and(|to| !nodes.contains(&to.0)) || one.from.is_some_and(|from| nodes.contains(&from.0));
         one.back |= unwanted && one.step < Step::Joint;
@@ -438,7 +438,7 @@ fn set_goal(next: &mut ClusterMap, shard: ShardId, nodes: Vec<NodeId>) {
     };
     let has: BTreeSet<NodeId> = placement.replicas.iter().map(|replica| replica.0).collect();
     if has == nodes.iter().copied().collect() && !next.steering.moves.contains_key(&shard) {
-        // The order is a wish about leaders: it holds at once.
+        // Only the order, and so the preferred leader, can differ. That needs no move.
         placement
             .replicas
             .sort_by_key(|replica| nodes.iter().position(|node| *node == replica.0));
@@ -448,13 +448,13 @@ fn set_goal(next: &mut ClusterMap, shard: ShardId, nodes: Vec<NodeId>) {
     }
 }
 
-/// Who should keep the map, best first, where there are more than are needed.
+/// The active nodes, in order of preference as meta voters.
 pub(crate) fn meta_order(map: &ClusterMap) -> Vec<NodeId> {
     let active = map.nodes.keys().filter(|node| map.standing(**node) == Standing::Active);
     rank("meta", active.map(|node| (*node, 1)))
 }
 
-/// The nodes that should keep the map: those that do and may stay, grown to an odd number in distinct zones.
+/// The target meta voters: the current ones that may stay, extended to an odd number, preferably in distinct zones.
 pub(crate) fn meta_wanted(map: &ClusterMap) -> Vec<NodeId> {
     let voters: Vec<NodeId> = map.replicas_of(ShardId::META).iter().map(|replica| replica.0).collect();
     let is = |node: &NodeId, standing| map.standing(*node) == standing;
@@ -487,7 +487,7 @@ pub(crate) fn meta_wanted(map: &ClusterMap) -> Vec<NodeId> {
     keep
 }
 
-/// What must still be begun so that the goals are reached, shard by shard.
+/// The moves still needed to reach the targets, by shard.
 #[must_use]
 pub fn open_moves(map: &ClusterMap) -> Vec<PlannedMove> {
     let shards: Vec<ShardId> = map.steering.goal.keys().copied().collect();
@@ -502,7 +502,7 @@ pub fn open_moves(map: &ClusterMap) -> Vec<PlannedMove> {
     shards.into_iter().flat_map(of).collect()
 }
 
-/// Which replicas go and which nodes take them, most pressing first.
+/// A shard's remaining moves as (source, target) pairs, most urgent first.
 pub(crate) fn pairs(map: &ClusterMap, shard: ShardId) -> Vec<(Option<NodeId>, Option<NodeId>)> {
     let Some(goal) = map.steering.goal.get(&shard) else {
         return Vec::new();

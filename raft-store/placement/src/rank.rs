@@ -1,21 +1,21 @@
-//! Rendezvous order: for a key, every node in an order that all agree on, and that changes little when nodes come and go.
+//! Weighted rendezvous (highest random weight) hashing: a deterministic order of nodes for each key.
 //!
-//! Each node draws a number from (key, node); the highest goes first, weights stretch the draw. When a node leaves, only
-//! what it held moves; when one joins, it takes its share evenly from all others. The drawing is the `rendezvous_hash`
-//! crate's; the hash is ours (xxh3 with a fixed seed over little-endian bytes), because std's default hasher may change
-//! with a compiler, and a cluster outlives compilers. Golden vectors below hold it still.
+//! Each node gets a score from (key, node), scaled by its weight, and the highest ranks first. When a node leaves, only
+//! its keys move. When one joins, it takes its share evenly from the others. The `rendezvous_hash` crate does the
+//! scoring. We supply the hash (xxh3 with a fixed seed over little-endian bytes), because std's default hasher can
+//! change between compiler versions. The golden vectors below guard against changes.
 
 use crate::{NodeId, ShardId};
 use rendezvous_hash::{Capacity, IdNode, NodeHasher, RendezvousNodes, WeightedNode};
 use std::hash::{Hash, Hasher};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
-/// Of auction ids to shards. Fixed forever: it names where each auction lies.
+/// The seed for mapping auction ids to shards. It must never change: it determines where auctions are stored.
 const SHARD_SEED: u64 = 0x5253_4841_5244_0001;
-/// Of keys to nodes.
+/// The seed for ranking nodes.
 const RANK_SEED: u64 = 0x5252_414e_4b00_0001;
 
-/// The shard (1..=`shards`) of an auction: a stable hash of its id, spread by multiplication instead of a remainder.
+/// The shard (1..=`shards`) of an auction: a stable hash of its id, reduced by multiply-shift instead of modulo.
 #[must_use]
 pub fn shard_of(auction: &str, shards: u32) -> ShardId {
     let hash = xxh3_64_with_seed(auction.as_bytes(), SHARD_SEED);
@@ -23,7 +23,7 @@ pub fn shard_of(auction: &str, shards: u32) -> ShardId {
     ShardId(1 + slot as u32)
 }
 
-/// The nodes in the rendezvous order of `key`, best first. Weights are relative; a node of weight 0 takes no part.
+/// The nodes in rendezvous order for `key`, best first. Weights are relative, and nodes of weight 0 are omitted.
 #[must_use]
 pub fn rank(key: &str, nodes: impl IntoIterator<Item = (NodeId, u32)>) -> Vec<NodeId> {
     let item = xxh3_64_with_seed(key.as_bytes(), RANK_SEED);
@@ -36,7 +36,7 @@ pub fn rank(key: &str, nodes: impl IntoIterator<Item = (NodeId, u32)>) -> Vec<No
     all.calc_candidates(&item).map(|candidate| *candidate.node).collect()
 }
 
-/// What a node of weight 1 or more draws for a shard: the highest goes first. For people; the order is `rank`'s.
+/// A node's score for a shard, highest first. `weight` must be at least 1. For display only: `rank` decides the order.
 #[must_use]
 pub fn score(shard: ShardId, node: NodeId, weight: u32) -> f64 {
     let item = xxh3_64_with_seed(format!("shard/{}", shard.0).as_bytes(), RANK_SEED);
@@ -50,7 +50,7 @@ pub(crate) fn rank_shard(shard: ShardId, nodes: impl IntoIterator<Item = (NodeId
     rank(&format!("shard/{}", shard.0), nodes)
 }
 
-/// The fixed hasher of (key, node).
+/// The stable hasher for (key, node).
 struct Stable;
 
 impl NodeHasher<NodeId> for Stable {
@@ -62,7 +62,7 @@ impl NodeHasher<NodeId> for Stable {
     }
 }
 
-/// xxh3 that writes integers in one byte order on every machine (std's `Hasher` uses the machine's own).
+/// xxh3 with little-endian integers on every platform (std's `Hasher` uses native byte order).
 struct LittleEndian(Xxh3);
 
 impl Hasher for LittleEndian {
@@ -96,7 +96,7 @@ mod tests {
         }
     }
 
-    /// Written down once, true forever: a change here would orphan every auction of every cluster.
+    /// These values must never change, or every stored auction would map to the wrong shard.
     #[test]
     fn shard_of_is_golden() {
         let got = [
@@ -141,7 +141,7 @@ mod tests {
         }
     }
 
-    /// Which share of 20,000 keys each node leads, against its share of the weight.
+    /// Each node ranks first for a share of 20,000 keys that is proportional to its weight.
     #[test]
     fn shares_follow_weights() {
         let weights = [(NodeId(1), 4), (NodeId(2), 2), (NodeId(3), 1), (NodeId(4), 1)];
@@ -166,7 +166,7 @@ mod tests {
         assert!(count[1..].iter().all(|&n| (850..=1150).contains(&n)), "{count:?}");
     }
 
-    /// Who leaves takes only its own keys along; who joins takes only for itself.
+    /// When a node joins, keys move only to that node.
     #[test]
     fn only_what_must_moves() {
         let with = |ids: &[u64], key: &str| rank(key, ids.iter().map(|&id| (NodeId(id), 1)))[0];

@@ -1,19 +1,17 @@
-//! Whether a node may be stopped for a moment, and a leadership sent away: who would feel it?
+//! Safety checks for restarting a node and for transferring leadership.
 //!
-//! A node that stops takes its replicas along. So each of its shards must have, without it, a majority of voters that are
-//! open and have nearly all of the log: a follower that is still catching up is no majority's part, though its process
-//! answers. And what it leads changes hands, which bidders feel for some ms: not where a live auction closes soon.
+//! Without the node, each of its shards must keep a majority of voters that are running and caught up. A follower that
+//! is still catching up does not count, even if it is reachable. Stopping a node also transfers its leaderships, which
+//! delays bids by some milliseconds, so it is rejected if one of those shards has a live auction that closes soon.
 //!
-//! Both are guard rails: an operator's reason overrides them.
-//!
-//! Deliberately absent: waiting until it may. Whoever restarts asks again.
+//! An operator can force either check by giving a reason. The checks do not wait: the caller retries.
 
 use crate::{ClusterMap, Facts, GroupFacts, NodeId, Refusal, ReplicaId, ShardId, mover::Limits};
 
-/// Whether all shards of a node go on without it.
+/// Checks that every shard on `node` stays available without it.
 ///
 /// # Errors
-/// The first shard that doesn't, and why.
+/// The first shard that fails a check, and why.
 pub fn may_stop(map: &ClusterMap, facts: &Facts, limits: &Limits, node: NodeId) -> Result<(), Refusal> {
     for (shard, _) in map.shards_on(node) {
         let Some(group) = facts.groups.get(&shard) else {
@@ -40,10 +38,10 @@ pub fn may_stop(map: &ClusterMap, facts: &Facts, limits: &Limits, node: NodeId) 
     led.try_for_each(|(shard, group)| may_hand_over(*shard, group, limits))
 }
 
-/// Whether a shard's leadership may go elsewhere now.
+/// Checks that a shard's leadership can be transferred now.
 ///
 /// # Errors
-/// Where a live auction closes soon.
+/// If a live auction closes soon.
 pub fn may_hand_over(shard: ShardId, group: &GroupFacts, limits: &Limits) -> Result<(), Refusal> {
     match group.closes_in_ms.filter(|in_ms| *in_ms <= limits.hot_ms) {
         Some(in_ms) => Err(Refusal::ClosesSoon { shard, in_ms }),
@@ -51,7 +49,7 @@ pub fn may_hand_over(shard: ShardId, group: &GroupFacts, limits: &Limits) -> Res
     }
 }
 
-/// Open on a node that answers, with nearly all of the log.
+/// Whether the voter is running on a reachable node and is caught up.
 fn is_whole(facts: &Facts, limits: &Limits, shard: ShardId, group: &GroupFacts, voter: ReplicaId) -> bool {
     let mut homes = facts
         .seats
@@ -70,7 +68,7 @@ mod tests {
     use crate::{Node, Rules, place};
     use std::collections::{BTreeMap, BTreeSet};
 
-    /// Three nodes with one shard, all of it open; node 1 leads.
+    /// Three nodes with one shard, all replicas running, and node 1 as the leader.
     fn world() -> (ClusterMap, Facts) {
         let node = |id: u64| Node {
             id: NodeId(id),
@@ -103,7 +101,7 @@ mod tests {
         (map, facts)
     }
 
-    /// Columns: what is wrong | node 1, which leads, may stop | node 2 may.
+    /// Columns: name | fault | rejection code for stopping node 1 (the leader) | for stopping node 2.
     #[test]
     fn a_node_stops_only_where_nobody_misses_it() {
         type Wrong = fn(&mut Facts, ReplicaId);

@@ -1,43 +1,43 @@
-//! Where the map is going: what nodes are told to do, the placement that is wanted, and each move's step.
+//! The rebalancing state: node states, the target placement (`goal`) and the progress of each replica move.
 //!
 //! ```text
-//!   planned --> learner --> caught up --> joint --> handed over --> removed --> (gone: the old replica is tombstoned)
+//!   planned --> learner --> caught up --> joint --> handed over --> removed --> (done: the old replica is tombstoned)
 //!      '----------'------------'           '------------'
-//!        cancel: leaves no trace        cancel: rolled back while the old replica still votes
+//!        cancel: leaves no trace        cancel: rolled back while the old replica is still a voter
 //! ```
 //!
-//! All of it lies in shard 0 beside the placement, so that whoever leads meta next goes on where the last one died. Each
-//! step names what is *known to be done*; the next one is tried until it is seen to be done, and only then recorded.
+//! This state is stored in shard 0 with the placement, so a new meta leader continues where the last one stopped. A
+//! move's step is the last one known to be complete. The next is retried until it is observed, and only then recorded.
 //!
-//! `version` rises with every change and is what writers compare and set; `ClusterMap::epoch` rises only when somebody
-//! who sends bids must know: a move of six steps costs edges one new map, not six.
+//! `version` increases with every change, and writers use it for compare-and-set. `ClusterMap::epoch` increases only
+//! for changes that affect routing, so a move of six steps makes edges fetch one new map, not six.
 //!
-//! Deliberately absent: deciding. `plan` makes goals, `mover` walks towards them.
+//! `plan` sets the targets and `mover` executes them.
 
 use crate::{NodeId, Override, ReplicaId, ShardId};
 use std::collections::BTreeMap;
 
-/// Most ended moves that are remembered.
+/// The number of finished moves kept.
 const ENDED_MAX: usize = 128;
-/// Most things that were asked for that are remembered.
+/// The number of audit entries kept.
 const SAID_MAX: usize = 128;
 
-/// What a node is to the cluster.
+/// A node's membership state.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub enum Standing {
-    /// Takes shards by its weight.
+    /// Receives shards according to its weight.
     #[default]
     Active,
-    /// Leads nothing, and gives its replicas away where others can take them. Comes back by `resume`.
+    /// Gives up leadership, and its replicas if other nodes can take them. `resume` reactivates it.
     Draining,
-    /// Was silent for too long: its replicas are replaced. Comes back, without them, by `resume`.
+    /// Was unreachable for too long, so its replicas are replaced. `resume` reactivates it without them.
     Lost,
-    /// Gone for good; its id is never used again.
+    /// Permanently removed. Its id is never reused.
     Decommissioned,
 }
 
 impl Standing {
-    /// The word for it.
+    /// The state's display name.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -49,25 +49,25 @@ impl Standing {
     }
 }
 
-/// What is known to be done of a move.
+/// The last completed step of a move.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Step {
-    /// Decided; the new replica may be opened.
+    /// The move is recorded, and the new replica may be opened.
     Planned,
-    /// The new replica follows the group's log, without a vote.
+    /// The new replica is a learner.
     Learner,
-    /// The new replica has nearly all of the log.
+    /// The new replica has almost the whole log.
     CaughtUp,
-    /// The new replica votes.
+    /// The new replica is a voter.
     Joint,
-    /// The old replica does not lead.
+    /// The old replica is not the leader.
     HandedOver,
-    /// The old replica does not vote, and the map says so.
+    /// The old replica is no longer a voter, and the placement reflects that.
     Removed,
 }
 
 impl Step {
-    /// All, in order.
+    /// Every step, in order.
     pub const ALL: [Step; 6] = [
         Step::Planned,
         Step::Learner,
@@ -77,7 +77,7 @@ impl Step {
         Step::Removed,
     ];
 
-    /// The word for it.
+    /// The step's display name.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -91,24 +91,24 @@ impl Step {
     }
 }
 
-/// One replica on its way.
+/// A replica move in progress.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Move {
-    /// Its number, in the order in which moves began.
+    /// A sequence number, in the order in which moves began.
     pub id: u64,
-    /// The replica that goes; none: the shard gains one.
+    /// The replica to remove. `None` if the move only adds one.
     pub from: Option<(NodeId, ReplicaId)>,
-    /// The replica that comes, under an id that was never used; none: the shard loses one.
+    /// The replica to add, with a new id. `None` if the move only removes one.
     pub to: Option<(NodeId, ReplicaId)>,
-    /// How far it is.
+    /// The last completed step.
     pub step: Step,
-    /// It was cancelled, and goes back.
+    /// Whether the move was cancelled and is being rolled back.
     pub back: bool,
-    /// An operator's reason to disturb auctions that close soon.
+    /// The operator's reason for forcing the move despite auctions that close soon.
     pub forced: Option<String>,
-    /// Why.
+    /// Why the replica moves.
     pub reason: String,
-    /// When it was planned, wall time in ms: for people, nothing depends on it.
+    /// Unix time at which it was planned. Informational only.
     pub began_ms: u64,
 }
 
@@ -119,45 +119,45 @@ impl Move {
     }
 }
 
-/// A move that is over.
+/// A move that finished or was rolled back.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Ended {
-    /// Of which shard.
+    /// The shard.
     pub shard: ShardId,
-    /// As it was at its last step.
+    /// The move's final state.
     pub what: Move,
-    /// Wall time, ms.
+    /// Unix time at which it ended.
     pub ended_ms: u64,
 }
 
-/// A shard that nobody may open: it is being founded anew on one node, from a backup or from what one replica still has.
+/// A recovery fence: no node may open the shard while it is restored on one node, from a backup or a surviving replica.
 ///
-/// While it stands, what its old replicas have on their disks stays there; when it goes, the new replica is the only one.
+/// The old replicas keep their data while the fence is up. When it is lifted, the new replica is the only one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Seal {
-    /// The node on which it is founded.
+    /// The node that restores the shard.
     pub node: NodeId,
-    /// As this replica: an id that nobody ever had.
+    /// The restored replica's new id.
     pub replica: ReplicaId,
-    /// From what.
+    /// The recovery source.
     pub from: Origin,
-    /// An operator's reason.
+    /// The operator's reason.
     pub why: String,
-    /// Since when, wall time in ms: the epoch of all feeds of the shard from then on.
+    /// Unix time at which the fence was set. It becomes the new epoch of all the shard's feeds.
     pub since_ms: u64,
 }
 
-/// Where a shard's state comes from when it is founded anew.
+/// The source from which a shard is recovered.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Origin {
     /// A backup.
     Backup,
-    /// A replica that is left over.
+    /// A surviving replica (unsafe recovery).
     Survivor,
 }
 
 impl Origin {
-    /// The word for it.
+    /// The source's display name.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -167,62 +167,62 @@ impl Origin {
     }
 }
 
-/// What somebody asked for, and got: the audit.
+/// An audit entry for an applied change.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Said {
-    /// Wall time, ms.
+    /// Unix time of the change.
     pub at_ms: u64,
-    /// Who.
+    /// Who requested it.
     pub who: String,
-    /// What.
+    /// A description of the change.
     pub what: String,
     /// The reason given to force it, if it was forced.
     pub why: Option<String>,
-    /// The version that came of it.
+    /// The resulting map version.
     pub version: u64,
 }
 
-/// Where the map is going.
+/// The rebalancing state.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Steering {
-    /// Rises with each change of the whole map.
+    /// Increases with every change to the cluster map.
     pub version: u64,
-    /// What nodes were told, where that isn't `Active`.
+    /// The state of each node that is not `Active`.
     pub standings: BTreeMap<NodeId, Standing>,
-    /// Nodes that follow shard 0 without a vote, and the replicas by which they do.
+    /// Meta learners: nodes that replicate shard 0 without a vote, with their replica ids.
     pub watchers: BTreeMap<NodeId, ReplicaId>,
-    /// The nodes that shards shall have, leader first, where those aren't the nodes that they have.
+    /// Target nodes, leader first, for each shard whose placement differs from its target.
     pub goal: BTreeMap<ShardId, Vec<NodeId>>,
-    /// Why a goal is what it is.
+    /// The change that set the targets.
     pub reason: String,
-    /// An operator's reason to go on where auctions close soon, for the goals of the last plan.
+    /// The operator's reason for forcing the last plan's moves despite auctions that close soon.
     pub forced: Option<String>,
-    /// What is under way, one of each shard at most.
+    /// Moves in progress, at most one per shard.
     pub moves: BTreeMap<ShardId, Move>,
     /// Moves begun so far.
     pub move_ids: u64,
-    /// The newest that are over, oldest first.
+    /// The most recently ended moves, oldest first.
     pub ended: Vec<Ended>,
-    /// Exceptions to the arithmetic.
+    /// Operator overrides of the computed placement.
     pub overrides: Vec<Override>,
-    /// Nothing new begins and nothing goes on.
+    /// Whether rebalancing is paused: no move starts or advances.
     pub paused: bool,
-    /// The newest things that were asked for, oldest first.
+    /// The most recent audit entries, oldest first.
     pub said: Vec<Said>,
-    /// What all nodes may rely on all others to know; 0 stands for 1. Raised by operators, never lowered.
+    /// The version whose features every node supports. 0 means 1. Operators raise it, and it never decreases.
     pub cluster_version: u32,
-    /// Shards that nobody may open.
+    /// Shards that are fenced for recovery.
     pub sealed: BTreeMap<ShardId, Seal>,
 }
 
 impl Steering {
-    /// Moves that load a node, as the old place or the new one.
+    /// Counts the moves that have `node` as their source or target.
     #[must_use]
     pub fn moves_of(&self, node: NodeId) -> usize {
         self.moves.values().filter(|one| one.involves(node)).count()
     }
 
-    /// Writes down what was asked for.
+    /// Appends an audit entry.
     pub fn say(&mut self, said: Said) {
         if self.said.len() >= SAID_MAX {
             self.said.remove(0);
@@ -230,7 +230,7 @@ impl Steering {
         self.said.push(said);
     }
 
-    /// Writes a move down as over.
+    /// Transfers a shard's move from `moves` to `ended`.
     pub fn end(&mut self, shard: ShardId, now_ms: u64) -> Option<Move> {
         let what = self.moves.remove(&shard)?;
         if self.ended.len() >= ENDED_MAX {

@@ -1,4 +1,4 @@
-//! One move, one step further: what its recorded step and the group's present members say comes next.
+//! Advances each replica move by one step, based on its recorded step and the group's observed membership.
 
 use super::{CLOSES_SOON, GroupFacts, Run, Work};
 use crate::{ClusterMap, Move, NodeId, ReplicaId, ShardId, Step};
@@ -17,7 +17,7 @@ impl Run<'_> {
                 continue;
             };
             if group.is_changing() {
-                // Settled first, by `tidy_groups`.
+                // `tidy_groups` completes the membership change first.
                 self.wait(shard, "a change of members is under way");
             } else if one.back {
                 self.go_back(shard, &one, group);
@@ -46,7 +46,7 @@ impl Run<'_> {
                 }
             }
             (Step::Planned, Some(_)) => self.record(shard, Step::Learner),
-            // Nobody comes: what is left is to take one away.
+            // The move only removes a replica, so skip the steps that add one.
             (Step::Planned, None) => self.record(shard, Step::Joint),
             (Step::Learner, Some((node, replica))) => {
                 let lag = group.lag.get(&replica).copied();
@@ -70,7 +70,7 @@ impl Run<'_> {
         }
     }
 
-    /// The new replica votes. A shard that only gains one is done with that.
+    /// Records that the new replica is a voter. This completes a move that only adds a replica.
     fn joined(&mut self, shard: ShardId, one: &Move) {
         if one.from.is_none() {
             swap(&mut self.map, shard, one);
@@ -96,7 +96,7 @@ impl Run<'_> {
         self.give_away(shard, one, wished.filter(present).or(to));
     }
 
-    /// Leadership goes to another node, unless that would disturb somebody.
+    /// Transfers leadership, unless the move must wait for an imminent close.
     fn give_away(&mut self, shard: ShardId, one: &Move, to: Option<NodeId>) {
         if self.defers_move(shard, one.forced.is_some()) {
             self.wait(shard, CLOSES_SOON);
@@ -107,13 +107,13 @@ impl Run<'_> {
 
     fn take_vote(&mut self, shard: ShardId, one: &Move, group: &GroupFacts) {
         let Some((node, replica)) = one.from else {
-            // Nothing to take: seen only if a build changed its mind about steps.
+            // No replica to remove. This happens only if another build recorded the steps differently.
             self.map.steering.end(shard, self.facts.now_ms);
             self.news(format!("shard {}: move {} had nothing left to do", shard.0, one.id));
             return;
         };
-        // Shard 0's old voter goes on following it, as every node does: also one that leaves, until it has given all away.
-        // A node that has rejoined follows it with a fresh replica instead.
+        // An old meta voter stays as a learner, because every node needs the map, even one that is still leaving. A
+        // node that has rejoined uses its new replica for that instead.
         let keep = shard == ShardId::META && !self.map.steering.watchers.contains_key(&node);
         let gone = if keep {
             !group.votes(replica)
@@ -130,7 +130,7 @@ impl Run<'_> {
             return;
         }
         if group.leader == node {
-            // It leads again: an election came between.
+            // An election made the old replica the leader again.
             self.give_away(shard, one, one.to.map(|to| to.0));
             return;
         }
@@ -139,14 +139,14 @@ impl Run<'_> {
         self.change(shard, one, &then, Work::Remove { replica, keep });
     }
 
-    /// Work that changes who votes: only if a majority of the then voters answers, and nobody is disturbed.
+    /// Requests a change of voters, if a majority of the new voters (`then`) is reachable and no close is imminent.
     fn change(&mut self, shard: ShardId, one: &Move, then: &BTreeSet<ReplicaId>, work: Work) {
         // A voter that is down only raises the quorum, so removing it is a repair.
         let removes_failed = matches!(work, Work::Remove { replica, .. } if !self.is_open(shard, replica));
         if !self.majority_alive(shard, then) {
             self.wait(shard, "a majority of the new members to answer");
             if one.to.is_none() && !one.back && self.has_hurt(shard, then) {
-                // They never will before the hurt one is replaced, and that waits for this move.
+                // Avoid a deadlock: this move needs the corrupt replica replaced, and that waits for this move.
                 if let Some(kept) = self.map.steering.moves.get_mut(&shard) {
                     kept.back = true;
                 }
@@ -162,14 +162,14 @@ impl Run<'_> {
         }
     }
 
-    /// Whether one of these replicas is given to its node, which doesn't open it.
+    /// Whether one of these replicas is corrupt: assigned to its node, which does not open it.
     pub(super) fn has_hurt(&self, shard: ShardId, of: &BTreeSet<ReplicaId>) -> bool {
         let version = self.map.steering.version;
         let mut replicas = self.map.replicas_of(shard).iter();
         replicas.any(|(node, replica)| of.contains(replica) && self.is_shut(shard, *node, *replica, version))
     }
 
-    /// Cancelled: the new replica goes, the old one stays.
+    /// Rolls back a cancelled move: removes the new replica and keeps the old one.
     fn go_back(&mut self, shard: ShardId, one: &Move, group: &GroupFacts) {
         let keep = shard == ShardId::META && one.to.is_some_and(|to| self.map.steering.watchers.contains_key(&to.0));
         let there = one
@@ -177,7 +177,7 @@ impl Run<'_> {
             .filter(|to| if keep { group.votes(to.1) } else { group.is_member(to.1) });
         let old_votes = one.from.is_none_or(|from| group.votes(from.1));
         match there {
-            // Too late: the old replica's vote is gone, so the new one's must stay.
+            // Too late: the old replica is no longer a voter, so the new one must stay.
             Some(_) if !old_votes => {
                 if let Some(kept) = self.map.steering.moves.get_mut(&shard) {
                     kept.back = false;
@@ -203,7 +203,7 @@ impl Run<'_> {
         }
     }
 
-    /// The old replica's node throws it away as soon as it knows; one that doesn't answer will when it comes back.
+    /// Ends the move once the old replica's node has deleted it. An unreachable node deletes it when it returns.
     fn bury(&mut self, shard: ShardId, one: &Move) {
         let still = one.from.filter(|(node, replica)| {
             let seats = self.facts.seats.get(node);
@@ -227,7 +227,7 @@ impl Run<'_> {
     }
 }
 
-/// How far a move can be, by the group's members.
+/// The furthest step that the group's membership confirms.
 fn borne_out(one: &Move, group: &GroupFacts) -> Step {
     match one.to {
         Some((_, replica)) if !group.is_member(replica) => Step::Planned,
@@ -236,7 +236,7 @@ fn borne_out(one: &Move, group: &GroupFacts) -> Step {
     }
 }
 
-/// A move in words.
+/// Describes a move for the log.
 pub(super) fn told(one: &Move) -> String {
     let from = one
         .from
@@ -245,7 +245,7 @@ pub(super) fn told(one: &Move) -> String {
     format!("replica{from}{to} ({})", one.reason)
 }
 
-/// The map says what the group's members are: the new replica in the old one's place, in the order of the goal.
+/// Replaces the old replica with the new one in the placement, and sorts the replicas in target order.
 fn swap(map: &mut ClusterMap, shard: ShardId, one: &Move) {
     let goal = map.steering.goal.get(&shard).cloned().unwrap_or_default();
     let Some(placement) = map.placement.get_mut(&shard) else {
@@ -257,7 +257,7 @@ fn swap(map: &mut ClusterMap, shard: ShardId, one: &Move) {
     {
         placement.replicas.push(to);
     }
-    // Who isn't in the goal keeps its place behind those who are.
+    // Replicas that are not in the target go last.
     placement
         .replicas
         .sort_by_key(|replica| goal.iter().position(|node| *node == replica.0).unwrap_or(usize::MAX));
@@ -270,7 +270,7 @@ fn swap(map: &mut ClusterMap, shard: ShardId, one: &Move) {
     map.epoch += 1;
 }
 
-/// A goal that is reached is none.
+/// Clears the shard's target if it has been reached.
 fn settle_goal(map: &mut ClusterMap, shard: ShardId) {
     let Some(goal) = map.steering.goal.get(&shard) else {
         return;

@@ -1,4 +1,4 @@
-//! Which moves begin now: at most one of each shard and `per_node` of each node, and none where it would hurt.
+//! Starts replica moves: at most one per shard and `per_node` per node, and only when it is safe.
 
 use super::{CLOSES_SOON, Run, advance::told};
 use crate::{
@@ -17,7 +17,7 @@ impl Run<'_> {
             }
             match pairs(&self.map, shard).into_iter().next() {
                 Some((from, to)) => self.begin(shard, from, to),
-                // The goal names the nodes that the shard has: only their order is new.
+                // The shard already has the target's nodes, and only their order differs.
                 None => self.reorder(shard),
             }
         }
@@ -48,7 +48,7 @@ impl Run<'_> {
             return;
         }
         if to.is_some_and(|to| self.map.standing(to) != Standing::Active) {
-            // It was to stay where it is, drained, and a move that was past the point has taken it away.
+            // The target kept a replica on a draining node, but a move that could not be rolled back has removed it.
             renew_goal(&mut self.map, shard, self.limits.rules, self.facts.now_ms);
             self.news(format!(
                 "shard {}: its goal was of other nodes, and is made anew",
@@ -81,7 +81,7 @@ impl Run<'_> {
             return;
         }
         let why = reason(&self.map, shard, from, to);
-        // A node that follows shard 0 already goes on as the replica that it is.
+        // A meta learner is promoted under its existing replica id.
         let watcher = to.and_then(|node| self.map.steering.watchers.get(&node).copied());
         let watcher = watcher.filter(|_| shard == ShardId::META);
         let to = to.map(|node| (node, watcher.unwrap_or_else(|| self.map.next_replica())));
@@ -112,9 +112,9 @@ impl Run<'_> {
         self.map.steering.moves.insert(shard, one);
     }
 
-    /// A replica that its node has been given and can't open (damage in its log took something that it may have answered
-    /// for) is replaced where it is, under a fresh id. That comes before other moves of the shard: one that takes a whole
-    /// replica would wait for a majority of the others in vain.
+    /// Replaces corrupt replicas in place, under a new id. (A node does not open a replica whose log may have lost
+    /// acknowledged entries.) This precedes the shard's other moves, because one that removes a healthy replica could
+    /// wait forever for a quorum.
     pub(super) fn replace_hurt(&mut self, stored: &ClusterMap) {
         let busy = |shard: &ShardId| stored.steering.moves.contains_key(shard) || stored.is_sealed(*shard);
         let shards = stored
@@ -122,7 +122,7 @@ impl Run<'_> {
             .iter()
             .filter(|(shard, _)| **shard != ShardId::META && !busy(shard));
         for (shard, placement) in shards {
-            // One that goes anyway needs no successor in its place.
+            // A replica that the target removes anyway needs no replacement.
             let goal = stored.steering.goal.get(shard);
             let stays = |node: NodeId| goal.is_none_or(|goal| goal.contains(&node));
             let shut = |(node, replica): &&(NodeId, ReplicaId)| {
@@ -141,7 +141,7 @@ impl Run<'_> {
         }
     }
 
-    /// A node knows by the map of `version` that it has a replica, and doesn't open it.
+    /// Whether a node has applied map `version`, which assigns it this replica, but does not open the replica.
     pub(super) fn is_shut(&self, shard: ShardId, node: NodeId, replica: ReplicaId, version: u64) -> bool {
         let told = self.facts.knows.get(&node) == Some(&version);
         let open = self.facts.seats.get(&node).and_then(|seats| seats.get(&shard));

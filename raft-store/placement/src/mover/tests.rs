@@ -1,11 +1,10 @@
-//! Moves in a world of values: random changes, and deaths between any two steps.
+//! Randomized simulation of the reconciler, with operator changes and crashes between any two steps.
 //!
-//! The world is the least that matters: nodes that open and close what the map tells them, late; groups that change their
-//! members, sometimes only half, sometimes until another leads; movers that decide on what they saw a while ago. After
-//! every event the three rules are checked; at the end everybody is woken, nothing fails any more, and the map must come
-//! true.
+//! The model is minimal. Nodes apply the map late. Membership changes can stop halfway or be reverted by a new leader.
+//! Reconcilers act on stale polls. The reconciler's three safety rules are checked after every event. At the end all
+//! nodes are started, faults stop, and the cluster must converge to the map.
 //!
-//! `RUSHROOM_SEEDS=<n>` runs more. A seed that fails is run alone by `RUSHROOM_SEED=<n> cargo test -p placement mover`.
+//! `RUSHROOM_SEEDS=<n>` runs more seeds. Replay one with `RUSHROOM_SEED=<n> cargo test -p placement mover`.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod busy;
@@ -17,7 +16,7 @@ use crate::{Change, Node, Override, Placement, Step, Wish, place, place::wanted,
 
 const SEEDS: u64 = 250;
 
-/// splitmix64: enough to mix events.
+/// A splitmix64 random number generator.
 struct Dice(u64);
 
 impl Dice {
@@ -37,22 +36,22 @@ impl Dice {
 struct Group {
     facts: GroupFacts,
     homes: BTreeMap<ReplicaId, NodeId>,
-    /// Rises with each change of members: what work is bound to.
+    /// Counts membership changes. Work is valid only for the count that was observed.
     changes: u64,
-    /// Its members before a change that isn't committed.
+    /// The membership before an uncommitted change.
     before: Option<GroupFacts>,
 }
 
 struct Host {
     up: bool,
     knows: u64,
-    /// Replicas that it can't open any more.
+    /// Corrupt replicas, which the host cannot open.
     hurt: BTreeSet<ReplicaId>,
     seats: BTreeMap<ShardId, ReplicaId>,
 }
 
 impl Host {
-    /// Up, with nothing on its disk.
+    /// A running host with an empty disk.
     fn new() -> Host {
         Host {
             up: true,
@@ -69,12 +68,12 @@ struct World {
     hosts: BTreeMap<NodeId, Host>,
     groups: BTreeMap<ShardId, Group>,
     limits: Limits,
-    /// Where each replica id was ever opened, and those that were thrown away.
+    /// The node on which each replica id was opened. `buried` holds the deleted ids.
     opened: BTreeMap<ReplicaId, NodeId>,
     buried: BTreeSet<ReplicaId>,
-    /// Of those, the ones that damage took.
+    /// The ids in `buried` that were lost to corruption.
     damaged: BTreeSet<ReplicaId>,
-    /// What movers saw and when: decisions may come from old looks.
+    /// The most recent polls, so that a decision can use a stale one.
     looks: Vec<(ClusterMap, Facts, BTreeMap<ShardId, u64>)>,
     now_ms: u64,
 }
@@ -121,26 +120,26 @@ impl World {
         world
     }
 
-    /// Node 4 is let in, and comes up.
+    /// Joins and starts node 4.
     fn join_4(&mut self, force: Option<&str>) {
         let join = Change::Join(node(4));
         self.map = plan(&self.map, &join, Rules::default(), 0, force).unwrap().map;
         self.hosts.insert(NodeId(4), Host::new());
     }
 
-    /// Every host takes in the stored map.
+    /// Applies the stored map on every host.
     fn adopt_all(&mut self) {
         let hosts: Vec<NodeId> = self.hosts.keys().copied().collect();
         hosts.into_iter().for_each(|id| self.adopt(id));
     }
 
-    /// Every replica has all that its leader has.
+    /// Sets every replica's lag to zero.
     fn catch_up(&mut self) {
         let lags = self.groups.values_mut().flat_map(|g| g.facts.lag.values_mut());
         lags.for_each(|lag| *lag = 0);
     }
 
-    /// A host takes in the stored map: throws away what it no longer has, opens what it has.
+    /// Applies the stored map on a host: deletes replicas that are no longer assigned to it and opens new ones.
     fn adopt(&mut self, id: NodeId) {
         let host = self.hosts.get_mut(&id).unwrap();
         if !host.up {
@@ -188,7 +187,7 @@ impl World {
             .all(|set| set.iter().filter(up).count() * 2 > set.len())
     }
 
-    /// Every group with a majority has a leader among those who vote and are up.
+    /// Gives every group that has a quorum a leader among its running voters.
     fn elect(&mut self) {
         for shard in self.groups.keys().copied().collect::<Vec<_>>() {
             let majority = self.has_majority(shard);
@@ -204,7 +203,7 @@ impl World {
             match majority {
                 true if can.contains(&group.facts.leader) => {}
                 true => {
-                    // The next leader has heard of the last change, or hasn't.
+                    // The new leader may or may not have the uncommitted change.
                     if let Some(before) = group.before.take() {
                         if self.dice.roll(2) == 0 {
                             (group.facts, group.changes) = (before, group.changes + 1);
@@ -244,7 +243,7 @@ impl World {
         }
     }
 
-    /// A mover acts on one of the last looks, and may die after any of what it does.
+    /// Runs the reconciler on a recent poll. With `dies`, it can crash after any action.
     fn act(&mut self, newest: bool, dies: bool) {
         if self.looks.is_empty() {
             return;
@@ -329,7 +328,7 @@ impl World {
         }
     }
 
-    /// What is on its way to a majority arrives there.
+    /// Commits all pending membership changes.
     fn commit(&mut self) {
         for group in self.groups.values_mut() {
             group.before = None;
@@ -377,7 +376,7 @@ impl World {
         }
     }
 
-    /// What must hold at every moment.
+    /// Checks the safety invariants.
     fn check(&self) {
         let mut ids = BTreeSet::new();
         for (shard, placement) in &self.map.placement {
@@ -403,8 +402,7 @@ impl World {
         }
     }
 
-    /// No decision loads a node with more moves than it may have. (A dead node's aren't bounded, and it may come back with
-    /// them.)
+    /// Checks that no decision takes a node past its move limit. A dead node has no limit, and may return above it.
     fn check_load(&self, seen: &ClusterMap, next: &ClusterMap, facts: &Facts) {
         for node in next.nodes.keys().filter(|node| facts.alive(**node)) {
             let (before, busy) = (seen.steering.moves_of(*node), next.steering.moves_of(*node));
@@ -412,7 +410,7 @@ impl World {
         }
     }
 
-    /// Damage takes a replica, if the others are whole: it comes up without it.
+    /// Corrupts one of the node's replicas, if the group's other voters are healthy.
     fn damage(&mut self, id: NodeId) {
         let seats = self.hosts[&id].seats.clone();
         let Some((shard, replica)) = seats.into_iter().find(|(shard, _)| *shard != ShardId::META) else {
@@ -427,7 +425,7 @@ impl World {
         };
         let voters = group.facts.voters.iter().flatten().collect::<BTreeSet<_>>();
         let gains = |one: &crate::Move| one.to.is_some();
-        // Of two voters none may be hurt.
+        // A group of two voters cannot lose one.
         let bears = group.facts.voters.iter().all(|set| set.len() > 2);
         if bears && voters.into_iter().all(whole) && !self.map.steering.moves.get(&shard).is_some_and(gains) {
             let host = self.hosts.get_mut(&id).unwrap();
@@ -438,7 +436,7 @@ impl World {
         }
     }
 
-    /// Replicas that no group names any more.
+    /// Replicas that are no longer members of any group.
     fn replaced(&self) -> BTreeSet<ReplicaId> {
         let named = |r: &&ReplicaId| !self.groups.values().any(|group| group.facts.is_member(**r));
         self.opened.keys().filter(named).copied().collect()
@@ -449,7 +447,7 @@ impl World {
         let hosts: Vec<NodeId> = self.hosts.keys().copied().collect();
         let one = self.dice.pick(&hosts).unwrap();
         match self.dice.roll(40) {
-            // Rare: two such in one group at once is more than a majority can bear.
+            // One corruption at a time, because two in one group would lose the quorum.
             38 | 39 => {
                 if self.hosts.values().all(|host| host.hurt.is_subset(&self.replaced())) {
                     self.damage(one);
@@ -475,7 +473,7 @@ impl World {
         self.check();
     }
 
-    /// Everybody is up, nothing fails: the map comes true.
+    /// Starts all nodes, stops injecting faults, and runs until the cluster converges.
     fn settle(&mut self) {
         self.hosts.values_mut().for_each(|host| host.up = true);
         for change in [Change::Go, Change::Rebalance] {
@@ -523,7 +521,7 @@ impl Group {
     }
 }
 
-/// Runs one seed; tells how many moves of which kind ended: all, taken back, of hurt replicas.
+/// Runs one seed. Returns the number of ended moves: all, rolled back, and replacements of corrupt replicas.
 fn run(seed: u64) -> [usize; 3] {
     let mut world = World::new(seed);
     for _ in 0..400 {

@@ -1,23 +1,23 @@
-//! A shard that is founded anew: closed everywhere first, then one new replica is all that it has.
+//! Map changes for recovering a shard: fence it on every node, then make one restored replica its only member.
 //!
 //! ```text
-//!   seal: nobody may open it; fresh replica id; no goal, no move --> (the node writes the replica's disk)
-//!     found: that replica is the shard's only one --> a goal as any other: the mover brings the others
+//!   seal: no node may open it; new replica id; no target, no move --> (the node writes the replica's data)
+//!     found: that replica is the only one --> an ordinary target: the mover adds the other replicas
 //! ```
 //!
-//! Sealing again goes on where it stopped: on the same node as the same replica, which was never opened and so never spoke;
-//! on another node as another.
+//! Fencing again resumes an interrupted recovery. On the same node it reuses the replica id, which is safe because that
+//! replica was never opened and sent no message. On another node it gets a new id.
 //!
-//! Deliberately absent: what the replica consists of (`raft_store::refound`), and a way back. A shard whose founding broke
-//! off is founded again, from the same or from something else.
+//! Recovery cannot be undone: an interrupted one must be repeated, from the same source or another.
+//! `raft_store::refound` builds the replica's data.
 
 use super::{Scope, known};
 use crate::{ClusterMap, NodeId, Origin, Placement, Refusal, Seal, ShardId, Standing};
 
-/// Longest reason that is kept.
+/// A stored reason is truncated to this many characters.
 const WHY_MAX: usize = 200;
 
-/// Always to be forced: with the edit done.
+/// Sets the fence. Even then it returns a rejection, so that recovery must always be forced.
 pub(super) fn seal(
     next: &mut ClusterMap,
     shard: ShardId,
@@ -47,14 +47,14 @@ pub(super) fn seal(
     Err((Refusal::GivesUp(shard), Scope::Nothing))
 }
 
-/// Keeps the operator's reason where everybody sees it.
+/// Stores the operator's reason in the fence.
 pub(super) fn explain(next: &mut ClusterMap, shard: ShardId, reason: &str) {
     if let Some(seal) = next.steering.sealed.get_mut(&shard) {
         seal.why = reason.chars().take(WHY_MAX).collect();
     }
 }
 
-/// The new replica is the shard's only one; its goal is what the arithmetic wants.
+/// Lifts the fence, makes the restored replica the only one, and has the shard's target recomputed.
 pub(super) fn found(next: &mut ClusterMap, shard: ShardId) -> Result<Scope, Refusal> {
     let seal = next.steering.sealed.remove(&shard).ok_or(Refusal::NotSealed(shard))?;
     let replicas = vec![(seal.node, seal.replica)];

@@ -1,8 +1,8 @@
-//! Decisions one by one: what was recorded, what is seen, and what comes of it.
+//! Table tests of single decisions: a recorded state and an observed state, and the expected result.
 
 use super::*;
 
-/// One move, step by step, as an operator reads it.
+/// A move passes through every step in order.
 #[test]
 fn a_move_in_words() {
     let mut world = World::new(1);
@@ -24,7 +24,7 @@ fn a_move_in_words() {
     assert_eq!(world.map.steering.ended[0].what.reason, "node 4 joins");
 }
 
-/// A shard that moves from its first node to node 4, recorded as far as `step`.
+/// A move of a shard from its first node to node 4, recorded at `step`.
 fn moving(step: Step) -> (World, ShardId, crate::Move) {
     let mut world = World::new(1);
     let join = Change::Join(node(4));
@@ -45,7 +45,7 @@ fn moving(step: Step) -> (World, ShardId, crate::Move) {
     (world, shard, one)
 }
 
-/// Columns: recorded | the new replica follows | it votes | the old one is gone | pending | then recorded.
+/// Columns: recorded step | new replica is a learner | is a voter | old replica removed | uncommitted | expected step.
 #[test]
 fn a_record_goes_by_what_a_majority_has() {
     use Step::{CaughtUp, HandedOver, Joint, Learner, Planned, Removed};
@@ -108,7 +108,7 @@ fn a_closing_auction_is_not_disturbed() {
     }
 }
 
-/// A move that is cancelled while the new replica leads already. Columns: closes in | forced | leadership goes back.
+/// The move is cancelled while the new replica is the leader. Columns: closes in | forced | leadership returns.
 #[test]
 fn a_cancelled_move_disturbs_no_closing_auction_either() {
     for (closes_in_ms, force, goes) in [
@@ -139,7 +139,7 @@ fn a_cancelled_move_disturbs_no_closing_auction_either() {
     }
 }
 
-/// A replica that has no place in its group any more. Columns: it votes | it leads | closes in | what is done.
+/// A stray replica. Columns: is a voter | is the leader | closes in | expected work.
 #[test]
 fn who_has_no_place_in_a_group_goes_when_nobody_is_disturbed() {
     for (votes, leads, closes_in_ms, expect) in [
@@ -173,7 +173,7 @@ fn who_has_no_place_in_a_group_goes_when_nobody_is_disturbed() {
     }
 }
 
-/// Columns: closes in | forced | it is handed over | what it waits for.
+/// Columns: closes in | forced | leadership is transferred | wait reason.
 #[test]
 fn what_a_draining_node_leads_is_handed_over_or_says_why_not() {
     let soon = Some("a live auction closes soon");
@@ -203,7 +203,7 @@ fn what_a_draining_node_leads_is_handed_over_or_says_why_not() {
     }
 }
 
-/// Two drain and the third is down: whoever leads goes on, or the two would hand it to and fro.
+/// Two nodes drain and the third is down. Leaders must stay, or the two would pass leadership back and forth.
 #[test]
 fn who_drains_leads_on_where_nobody_else_can() {
     let mut world = World::new(4);
@@ -222,7 +222,7 @@ fn who_drains_leads_on_where_nobody_else_can() {
     assert_eq!(waits.count(), facts.groups.len(), "{:?}", decision.waits);
 }
 
-/// Columns: silent for | other nodes | lost.
+/// Columns: unreachable for | a spare node exists | marked lost.
 #[test]
 fn a_silent_node_is_lost_after_its_grace_if_others_can_carry_its_shards() {
     for (silent, spare, lost) in [(299_999, true, false), (300_000, true, true), (900_000, false, false)] {
