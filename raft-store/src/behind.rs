@@ -1,49 +1,49 @@
-//! Behind: whose lanes an office found behind when it was taken, for whoever audits stamps.
+//! Records which auctions had a backlog at each leader change, so that an audit can interpret their timestamps.
 //!
-//! A stamp is a reading of the shard's clock, but for one kind. While an office stands in its grace, the clock reads
-//! `base`; an auction whose lane was behind when the office before fell has a watermark below that, and what is sent to it
-//! again is stamped with the watermark (`clock::office` says why). Nobody can tell from a history which stamps those are:
-//! an older bid of the same lane, stamped by the office before, looks the same. So each replica remembers, at the marker
-//! of each office that it applies, which auctions were behind, how far, and at which version:
+//! A timestamp is a reading of the shard's clock, with one exception. During a new leader epoch's grace period the
+//! clock reads `base`. An auction that had a backlog when the previous epoch ended has a watermark below `base`, and
+//! retried commands get that watermark as their timestamp (see `clock::office`). In the history they look like bids
+//! that the previous epoch timestamped. So when a replica applies an epoch marker, it records each such auction with
+//! its watermark and version:
 //!
 //! ```text
-//!   ... version 7 of a, stamped 700 | marker: base 1000, a behind at 750 | version 8 of a, stamped 760
-//!        a reading: of the office before            the clock read 1000 when version 8 was stamped
+//!   ... version 7 of a, timestamp 700 | marker: base 1000, a behind at 750 | version 8 of a, timestamp 760
+//!        a reading of the previous epoch            the clock read 1000 when version 8 got its timestamp
 //! ```
 //!
-//! The rule for an audit: an event of such an auction after that version, stamped below `base`, was stamped in the grace;
-//! its stamp is at least the watermark, and the clock read `base`. Every other stamp is a reading.
+//! The audit rule: an event of such an auction, after that version and with a timestamp below `base`, was timestamped
+//! in the grace period. It has at least the watermark, and the clock read `base`. All other timestamps are readings.
 //!
-//! It follows from the log alone, so replicas tell the same, each for the offices whose markers it applied itself: what
-//! came to it in a snapshot it doesn't know. Deliberately absent: a place in the state. Nothing is decided by it.
+//! The records derive from the log alone, so replicas agree on them. They are not part of the replicated state and
+//! affect no decision. A replica has none for epochs that it received in a snapshot.
 
 use auction::{AuctionId, Office, Shard, Stamp};
 use std::collections::VecDeque;
 
-/// What a replica remembers, newest offices last; an office that finds more than this behind tells the first of them.
+/// Maximum number of records per replica. An epoch with more backlogged auctions records only the first ones.
 const KEPT: usize = 64;
 
-/// An auction whose lane was behind when an office was taken.
+/// An auction that had a backlog when a leader epoch began.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Behind {
-    /// The office that was taken.
+    /// The new leader epoch.
     pub office: Office,
-    /// Where its clock stood until the end of its grace.
+    /// The shard time throughout that epoch's grace period.
     pub base: Stamp,
     /// The auction.
     pub auction: AuctionId,
-    /// Its watermark, below `base`: in the grace its commands are stamped with this or more.
+    /// The auction's watermark, below `base`. It is the lowest timestamp that its commands get in the grace period.
     pub stamp: Stamp,
-    /// Its version: what came after it was judged in this office or a later one.
+    /// The auction's version. Later events belong to this epoch or a later one.
     pub seq: u64,
 }
 
-/// The newest of a replica.
+/// A replica's most recent records.
 #[derive(Debug, Default)]
 pub(crate) struct Remembered(VecDeque<Behind>);
 
 impl Remembered {
-    /// The marker of the shard's office was just applied.
+    /// Call right after applying the marker of the shard's current leader epoch.
     pub(crate) fn taken(&mut self, shard: &Shard) {
         let (office, base) = (shard.office(), shard.top());
         for (auction, stamp) in shard.below(base).take(KEPT) {
@@ -61,7 +61,7 @@ impl Remembered {
         }
     }
 
-    /// All of it, oldest first.
+    /// All records, oldest first.
     pub(crate) fn all(&self) -> Vec<Behind> {
         self.0.iter().cloned().collect()
     }

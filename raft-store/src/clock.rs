@@ -1,14 +1,15 @@
-//! The clock of a shard, whole: how time is read, who may stamp, where commands wait, what goes into the log and when.
+//! A shard's replicated clock and its write path: timestamping, admission control, queueing and batching.
 //!
 //! ```text
 //!   sockets --> proposer --------------------- lock ---------------------> port::Log
-//!               task, futures   | office: door, stamp, place; pack; settle |
+//!               task, futures   | office: admit, timestamp, enqueue; batch |
 //!                               |   reading   lanes   pending              |
 //! ```
 //!
-//! Time is moved by consensus, not the other way round: the shard's clock is a number in the replicated state, and only
-//! committed entries move it. `reading` tells why a leader's guess at it can be trusted; this table is the whole argument,
-//! sentence by sentence. Each has code that makes it so and a test that fails without it.
+//! Consensus drives time: the shard's clock is a number in the replicated state, and only committed entries advance it
+//! (see `reading`). The table lists each invariant, its code, and a test that fails without it. In it, an *office* is a
+//! leader epoch, a *stamp* a timestamp, a *lane* an auction's queue, the *door* admission control, a *look* a clock
+//! read, a *beat* a tick entry, and a *hold* a clock stall.
 //!
 //! | what is claimed | code | test |
 //! |---|---|---|
@@ -39,12 +40,11 @@
 //! | A planned hand-over pauses intake, and a failed one leaves no silent shard | `clock/proposer.rs` | `a_hand_over_pauses_intake_and_a_failed_one_leaves_no_silent_shard` |
 //! | The code and the reference model tell the same history | `auction/src/shard.rs` | `the_models_own_clusters_come_out_the_same`, `generated_logs_come_out_the_same`, `each_mistake_planted_in_the_model_is_a_difference` |
 //!
-//! The files: `reading` (the held reading), `lanes` (what waits), `pending` (who waits), `office` (one replica's time as
-//! leader, as a value), `proposer` (the task around it), `time` (a node's own clocks), `compare` and `fleet` (against its
-//! peers'). Whether a node should lead at all is told by the crate's `fitness`.
+//! Modules: `reading` (the leader's bounded clock), `lanes` (fair queues), `pending` (deduplication of in-flight
+//! commands), `office` (sans-IO leader state), `proposer` (the task that drives it), `time` (local clocks), and
+//! `compare` and `fleet` (clock skew detection). The crate's `fitness` module decides whether a node should lead.
 //!
-//! Deliberately absent: what a stamp does to an auction (the core's `Shard::apply`), and how an edge shows time to its viewers
-//! between two words of a leader (`grpc/estimate` of the node).
+//! `Shard::apply` in `auction` applies timestamps. The node's `grpc/estimate` interpolates shard time on edges.
 
 pub mod compare;
 pub(crate) mod fleet;

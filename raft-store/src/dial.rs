@@ -1,32 +1,30 @@
-//! How another node is reached, and who is at the other end: what the process that mounts us says about the wire.
+//! Hooks for transport security between nodes.
 //!
-//! This crate knows addresses and messages. Whether bytes are encrypted, and by which certificates, is `node`'s: it gives a
-//! `Dial` for what goes out, and puts a `Speaker` into the extensions of what comes in.
-//!
-//! Deliberately absent: TLS itself.
+//! This crate has no TLS code. The `node` crate supplies a `Dial` for outgoing connections, and puts the peer's
+//! identity (`Speaker`) in the extensions of each incoming request.
 
 use placement::NodeId;
 use std::{fmt, sync::Arc};
 use tonic::transport::{Channel, Endpoint};
 
-/// Makes a channel to a node out of an endpoint with its address. Lazy: it dials when there is something to say.
+/// A connector: creates a lazily connected channel to a node's endpoint.
 #[derive(Clone)]
 pub struct Dial(Arc<dyn Fn(NodeId, &Endpoint) -> Channel + Send + Sync>);
 
 impl Dial {
-    /// By this function.
+    /// Wraps a connector function.
     pub fn by(dial: impl Fn(NodeId, &Endpoint) -> Channel + Send + Sync + 'static) -> Dial {
         Dial(Arc::new(dial))
     }
 
-    /// A channel to a node.
+    /// Creates a channel to `node`.
     #[must_use]
     pub fn channel(&self, node: NodeId, endpoint: &Endpoint) -> Channel {
         (self.0)(node, endpoint)
     }
 }
 
-/// In the clear.
+/// Plaintext connections.
 impl Default for Dial {
     fn default() -> Dial {
         Dial::by(|_, endpoint| endpoint.connect_lazy())
@@ -39,6 +37,6 @@ impl fmt::Debug for Dial {
     }
 }
 
-/// The node at the other end, by its certificate; in the extensions of a request. None: nobody checks here.
+/// The peer's mTLS identity, as a request extension. It is absent if peers are not authenticated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Speaker(pub NodeId);

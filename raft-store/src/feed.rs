@@ -1,30 +1,31 @@
-//! The feed: committed events of a shard, to whoever follows an auction on this replica.
+//! The change feed: streams an auction's committed events to subscribers on this replica.
 //!
-//! An auction's events are numbered 1, 2, 3 …, and the state keeps them all as long as it keeps the auction. So a
-//! follower needs no queue of its own that never overflows: it needs a bounded one, and a way to notice a gap.
+//! A subscriber is called a follower here. It is an edge (`router::room`), not a Raft follower. An auction's events are
+//! numbered from 1 and stay in the state as long as the auction does, so a subscriber needs only a bounded buffer and
+//! gap detection.
 //!
 //! ```text
-//!   apply (state's write lock) --publish--> room of the auction --(ring of `RING`)--> follower: next = last + 1?
-//!                                                                                        | yes: give it
+//!   apply (state's write lock) --publish--> auction's channel --(ring of `RING`)--> subscriber: next = last + 1?
+//!                                                                                        | yes: deliver it
 //!   state's event log  <---------------- read after `last` (read lock) ------------------' no: catch up here
 //! ```
 //!
-//! **No gap, no repeat.** `follow` subscribes and reads the history under one read lock; `publish` runs under the write
-//! lock. So an event is in the history, or comes through the room, or both; the sequence number drops the second copy.
+//! **No gaps or duplicates.** `follow` subscribes and reads the history under one read lock, and `publish` runs under
+//! the write lock. Each event is therefore in the history, the channel, or both; sequence numbers drop duplicates.
 //!
-//! **A slow follower never blocks `apply`.** The ring forgets what it didn't fetch in time; it then reads on from the
-//! event log, and if that would be more than `CATCH_UP` events, it is told to start again from a snapshot.
+//! **A slow subscriber never blocks `apply`.** The ring overwrites unread events, and the subscriber catches up from
+//! the event log. If it is more than `CATCH_UP` events behind, it restarts from a snapshot.
 //!
-//! A follower may ask for events after an offset that this replica hasn't applied yet (its edge was fed by a quicker
-//! replica before): it is given exactly what comes after it, as soon as it is there.
+//! A subscriber may resume from an offset that this replica has not applied yet, after switching from a faster replica.
+//! It gets exactly the events after that offset, as they are applied.
 //!
-//! An auction that was settled and has left memory has no more events: who follows it gets what there is from the cold store, and waits.
-//! What can't be read there is said to be so, and the feed ends: another replica may have it.
+//! A cold auction has no new events. Its subscriber gets the stored ones and then waits. An unreadable record fails or
+//! ends the feed, so that the edge can try another replica.
 //!
-//! **Who wants to know of all auctions** (an archive) isn't given their events but told which of them changed (`Changes`), and reads those when it
-//! can: what waits for it is a name, however much happens.
+//! **The archiver** needs all auctions, so it gets the set of changed ids (`Changes`) instead of events, and reads them
+//! at its own pace. Its backlog is at most one id per auction.
 //!
-//! Deliberately absent: encoding, viewers, coalescing. Those are the edge's (`router::room`); a follower here is an edge.
+//! Encoding, coalescing and fan-out to viewers happen on the edge.
 
 use crate::{host::ReadError, metrics, port::Log};
 use auction::{AuctionId, AuctionView, Done, Event, FeedItem, Phase, Position, Settled, Shard};
@@ -42,36 +43,36 @@ use tokio::sync::{
     broadcast::{self, error::RecvError},
 };
 
-/// Events that a room keeps for followers that are slow to fetch.
+/// Capacity of each auction's broadcast channel.
 pub const RING: usize = 256;
 
-/// A follower that is further behind starts again from a snapshot.
+/// A subscriber that is more events behind than this restarts from a snapshot.
 pub const CATCH_UP: usize = 4_096;
 
-/// What a room is told.
+/// An update on an auction's broadcast channel.
 #[derive(Clone, Debug)]
 enum News {
     Event(Arc<Event>),
     Changed(Arc<AuctionView>),
-    /// The state was replaced (a snapshot was installed): read on from the event log.
+    /// A Raft snapshot replaced the state, so catch up from the event log.
     Reset,
 }
 
 type Rooms = Mutex<HashMap<AuctionId, broadcast::Sender<News>>>;
 
-/// Which auctions of a shard have changed since somebody took them.
+/// The set of a shard's auctions that changed since it was last taken.
 #[derive(Debug, Default)]
 pub struct Changes {
     changed: Mutex<Changed>,
     news: Notify,
 }
 
-/// What was taken of them.
+/// A batch of changes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Changed {
-    /// These, each once.
+    /// The changed auctions.
     pub auctions: BTreeSet<AuctionId>,
-    /// The whole state was replaced: any may have changed.
+    /// The whole state was replaced, so any auction may have changed.
     pub all: bool,
 }
 
@@ -81,12 +82,12 @@ impl Changes {
         self.news.notify_one();
     }
 
-    /// What has changed by now.
+    /// Takes the changes so far, without waiting.
     pub fn take(&self) -> Changed {
         std::mem::take(&mut *self.changed.lock())
     }
 
-    /// The same, once anything has. For one who asks.
+    /// Waits for changes and takes them. Supports a single consumer.
     pub async fn next(&self) -> Changed {
         loop {
             let changed = self.take();
@@ -102,14 +103,14 @@ impl Changes {
 #[derive(Debug)]
 pub struct Feed {
     epoch: AtomicU64,
-    /// For who wants to know of all auctions; nothing is written down before somebody does.
+    /// The archiver's change set. Nothing is recorded until it subscribes.
     changes: OnceLock<Arc<Changes>>,
-    /// One broadcast per followed auction; made by its first follower, dropped with its last.
+    /// One broadcast channel per auction, from its first subscriber until its last one leaves.
     rooms: Arc<Rooms>,
 }
 
 impl Feed {
-    /// A feed without followers. `epoch` changes only when the shard is founded anew.
+    /// Creates a feed. `epoch` changes only when the shard is restored or unsafely recovered.
     #[must_use]
     pub fn new(epoch: u64) -> Self {
         Self {
@@ -125,25 +126,25 @@ impl Feed {
         self.epoch.load(Ordering::Relaxed)
     }
 
-    /// Auctions that someone follows.
+    /// Number of auctions with subscribers.
     #[must_use]
     pub fn rooms(&self) -> usize {
         self.rooms.lock().len()
     }
 
-    /// What changes from now on.
+    /// Subscribes to the ids of auctions that change from now on.
     pub fn changes(&self) -> Arc<Changes> {
         self.changes.get_or_init(Arc::default).clone()
     }
 
-    /// Something about an auction has changed that its followers aren't told: an order.
+    /// Records a change that has no feed event, such as an order update.
     pub fn changed(&self, auction: &AuctionId) {
         if let Some(changes) = self.changes.get() {
             changes.tell(|changed| changed.auctions.extend([auction.clone()]));
         }
     }
 
-    /// Tells followers what an entry made. Called from `apply`, under the state's write lock; never waits.
+    /// Publishes the output of an applied entry. Called under the state's write lock, and never waits for a subscriber.
     pub fn publish(&self, done: &Done, shard: &Shard) {
         if done.events.is_empty() && done.changed.is_empty() {
             return;
@@ -156,7 +157,7 @@ impl Feed {
         if rooms.is_empty() {
             return;
         }
-        // A send fails only without followers: nobody's loss.
+        // A send fails only if there is no subscriber.
         for event in &done.events {
             if let Some(room) = rooms.get(&event.auction) {
                 let _ = room.send(News::Event(event.clone()));
@@ -171,8 +172,8 @@ impl Feed {
         }
     }
 
-    /// Tells all followers that the state was replaced by a snapshot: they read on from the event log, or start again if it
-    /// is of another epoch. Called under the state's write lock.
+    /// Notifies subscribers that a snapshot replaced the state. They catch up from the event log, or are disconnected
+    /// if the epoch changed. Called under the state's write lock.
     pub fn reset(&self, epoch: u64) {
         if let Some(changes) = self.changes.get() {
             changes.tell(|changed| changed.all = true);
@@ -186,7 +187,7 @@ impl Feed {
         }
     }
 
-    /// Ends all followers: this replica is no more, and others have what comes next.
+    /// Ends all subscriptions, so that the subscribers move to another replica.
     pub fn close(&self) {
         if let Some(changes) = self.changes.get() {
             changes.tell(|changed| changed.all = true);
@@ -194,10 +195,10 @@ impl Feed {
         self.rooms.lock().clear();
     }
 
-    /// Follows an auction: complete after `from`, or opened by a snapshot.
+    /// Subscribes to an auction. The stream resumes without a gap after `from`, or starts with a snapshot.
     ///
     /// # Errors
-    /// When no such auction is here, or it can't be read.
+    /// If the auction is not on this replica, or is unreadable.
     pub async fn follow(
         &self,
         log: Arc<dyn Log>,
@@ -209,7 +210,7 @@ impl Feed {
             match state.shard.view(auction) {
                 Some(view) => Ok(self.follower(&log, view, from, |after| events_of(&state.shard, auction, after))),
                 None if state.lost.auctions.contains_key(auction) => return Err(ReadError::Lost),
-                // Under the same lock: between two looks it may have left memory.
+                // Use the same lock, or the auction could be paged out between the two lookups.
                 None => Err(log.cold(auction, state.shard.cold().count)),
             }
         };
@@ -226,7 +227,7 @@ impl Feed {
         Ok(items.boxed())
     }
 
-    /// A follower of an auction that is as `view` says, with the events that `after` gives.
+    /// Creates a subscriber from an auction's current `view`. `after` returns its events after an offset.
     fn follower(
         &self,
         log: &Arc<dyn Log>,
@@ -262,7 +263,7 @@ impl Feed {
     }
 }
 
-/// What a follower is given at once, and one more if there is more than that.
+/// Up to `CATCH_UP` events, and one extra to signal that there are more.
 fn events_of(shard: &Shard, auction: &AuctionId, after: u64) -> Vec<Arc<Event>> {
     shard.events(auction, after, CATCH_UP + 1).unwrap_or_default().to_vec()
 }
@@ -272,7 +273,7 @@ fn settled_after(settled: &Settled, after: u64) -> Vec<Arc<Event>> {
     later.take(CATCH_UP + 1).cloned().collect()
 }
 
-/// A follower's place in a room: the room goes when its last follower leaves.
+/// A subscription guard. Dropping an auction's last one removes its channel.
 struct Seat {
     rooms: Weak<Rooms>,
     auction: AuctionId,
@@ -293,7 +294,7 @@ impl Drop for Seat {
         metrics::followers(-1);
         let Some(rooms) = self.rooms.upgrade() else { return };
         let mut rooms = rooms.lock();
-        // The receiver of this follower was dropped before its seat (order of fields).
+        // Field order drops this subscriber's receiver before its guard.
         if rooms.get(&self.auction).is_some_and(|room| room.receiver_count() == 0) {
             rooms.remove(&self.auction);
         }
@@ -304,9 +305,9 @@ struct Follower {
     epoch: u64,
     auction: AuctionId,
     news: broadcast::Receiver<News>,
-    /// The sequence number of the last event given.
+    /// Sequence number of the last event delivered.
     last: u64,
-    /// What was read from the event log and is not given yet; at most `CATCH_UP`.
+    /// Catch-up items that are not delivered yet, at most `CATCH_UP`.
     ready: VecDeque<FeedItem>,
     _seat: Seat,
     log: Arc<dyn Log>,
@@ -334,8 +335,7 @@ impl Follower {
         }
     }
 
-    /// Reads on from the state, or from what it has paged out. `None`: the auction is no longer here, or can't be read, so the
-    /// feed ends.
+    /// Catches up from the state or the cold store. `None` ends the feed: the auction is gone or unreadable.
     async fn resync(&mut self) -> Option<()> {
         metrics::resync();
         let log = self.log.clone();
@@ -353,7 +353,7 @@ impl Follower {
                 (settled_after(&settled, self.last), settled.view())
             }
         };
-        // Changes of a definition have no number, so one that was missed is told again.
+        // Definition changes have no sequence number, so resend the latest in case it was missed.
         let unborn = matches!(view.phase, Phase::Draft | Phase::Scheduled);
         let changed = unborn.then(|| FeedItem::Changed(Box::new(view.clone())));
         self.catch_up(events, view);
@@ -361,8 +361,8 @@ impl Follower {
         Some(())
     }
 
-    /// Queues what the event log has after `last`, or a snapshot if that is too much. An offset that this replica hasn't
-    /// reached yet needs nothing: what comes up to it is dropped as it comes.
+    /// Queues the events after `last`, or a snapshot if there are too many. If this replica has not reached `last` yet,
+    /// `next` drops events until it does.
     fn catch_up(&mut self, events: Vec<Arc<Event>>, view: AuctionView) {
         let complete = events.first().is_none_or(|event| event.seq == self.last + 1);
         if !complete || events.len() > CATCH_UP {
@@ -375,7 +375,7 @@ impl Follower {
         self.ready.extend(events.into_iter().map(FeedItem::Event));
     }
 
-    /// Starts again from a snapshot.
+    /// Restarts the stream from a snapshot.
     fn restart(&mut self, view: AuctionView) {
         self.last = view.seq;
         let position = Position {

@@ -1,52 +1,50 @@
-//! Whether this node should lead, and what it should still take in: one state, with reasons, for the whole node.
+//! Node health: whether this node should lead, and which commands it should admit.
 //!
-//! A node that is slow or short of room can still follow, vote and answer; it had better not lead. Whoever finds a reason
-//! says so here (`set`), and everything else follows from it:
+//! A node that is slow or low on disk space can still follow, vote and serve requests, but should not lead. Health
+//! checks report problems through `Fitness::set`, and the consequences follow from that one set:
 //!
 //! ```text
-//!   disk: low, full, stalled, ailing --.                .--> pulse: peers give it no leadership, and stand before it
-//!                                      +--> Fitness ----+--> its leaderships go elsewhere (`host::care`)
+//!   disk: low, full, stalled, errors --.                .--> heartbeats: peers avoid it, and campaign first
+//!                                      +--> Fitness ----+--> it transfers its leaderships (`host::care`)
 //!   clock: rate, step, wall time ------'                +--> readiness, metrics
-//!                                                       '--> Intake: what the door still takes in
+//!                                                       '--> Intake: which commands are admitted (`clock::office`)
 //! ```
 //!
-//! It is no fence: where no other node is fit, the unfit ones lead on. A disk that failed is another matter: that stops
-//! the node (`wal`).
+//! This is a preference, not a fence: if no other node is healthy, an unhealthy one keeps leading. A failed WAL write
+//! is different, and stops the node (`wal`).
 //!
-//! `Checkup` is the judgement of the disk, with its memory: values in, values out. A stall that is over leaves the node
-//! unfit for a while, or leaderships would go to and fro with every slow fsync.
-//!
-//! Deliberately absent: handing over (`host::care`), refusing (`clock::office`).
+//! `Checkup` is the sans-IO disk probe. It keeps reporting a stall for a while after it ends (hysteresis), or
+//! leaderships would flap with every slow fsync.
 
 use crate::wal::Pressure;
 use auction::Action;
 use std::{collections::BTreeSet, time::Duration};
 use tokio::{sync::watch, time::Instant};
 
-/// Why a node had better not lead.
+/// A health problem that disqualifies a node from leading.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Unfit {
-    /// The log's disk is nearly full.
+    /// The WAL disk is nearly full.
     DiskLow,
-    /// It is full, and the reserve is in use.
+    /// The WAL disk is full, and the reserve is in use.
     DiskFull,
-    /// It has had a batch in hand for too long, or had lately.
+    /// A WAL batch is taking too long, or recently did.
     DiskStalled,
-    /// It answers with errors where nothing promised is at stake yet (a file that is being prepared).
+    /// Preparing a WAL segment failed with an I/O error. No acknowledged data is affected yet.
     DiskAiling,
-    /// Its monotonic clock runs at another rate than its peers'.
+    /// The monotonic clock runs at a different rate from the peers'.
     ClockRate,
-    /// Its monotonic clock jumped.
+    /// The monotonic clock jumped.
     ClockStep,
-    /// Its wall clock is far from its peers'.
+    /// The wall clock is far from the peers'.
     WallTime,
 }
 
 impl Unfit {
-    /// Those that the log's disk can give.
+    /// The disk problems.
     pub const DISK: [Unfit; 4] = [Unfit::DiskLow, Unfit::DiskFull, Unfit::DiskStalled, Unfit::DiskAiling];
 
-    /// All of them.
+    /// All problems.
     pub const ALL: [Unfit; 7] = [
         Unfit::DiskLow,
         Unfit::DiskFull,
@@ -57,7 +55,7 @@ impl Unfit {
         Unfit::WallTime,
     ];
 
-    /// Its code, in metrics and APIs.
+    /// The code used in metrics and APIs.
     #[must_use]
     pub fn code(self) -> &'static str {
         match self {
@@ -71,7 +69,7 @@ impl Unfit {
         }
     }
 
-    /// A line for an operator.
+    /// A description for operators.
     #[must_use]
     pub fn says(self) -> &'static str {
         match self {
@@ -85,29 +83,29 @@ impl Unfit {
         }
     }
 
-    /// Whether users had better be sent to another node. A disk that is only low still serves them, and so does a node whose
-    /// clocks stray: what it doesn't lead goes by others' clocks.
+    /// Whether clients should be routed to another node. Low disk space or a faulty clock does not require that,
+    /// because shards led elsewhere use their leader's clock.
     #[must_use]
     pub fn is_grave(self) -> bool {
         matches!(self, Unfit::DiskFull | Unfit::DiskStalled | Unfit::DiskAiling)
     }
 }
 
-/// What a shard's door takes in.
+/// The admission level: which commands a shard accepts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 #[repr(u8)]
 pub enum Intake {
-    /// Everything.
+    /// All commands.
     #[default]
     All = 0,
-    /// Nothing that makes auctions.
+    /// No creating, editing or scheduling of auctions.
     NoNew = 1,
-    /// No bids either, and nothing goes live: closes, pauses, cancels, streams and membership go on.
+    /// Also no bids or starts. Closes, pauses, cancellations, stream updates and membership changes continue.
     NoBids = 2,
 }
 
 impl Intake {
-    /// What these reasons leave.
+    /// The level for a set of health problems.
     #[must_use]
     pub fn of(reasons: &BTreeSet<Unfit>) -> Intake {
         if reasons.contains(&Unfit::DiskFull) {
@@ -119,7 +117,7 @@ impl Intake {
         }
     }
 
-    /// From its number; what can't be is the strictest.
+    /// Decodes a discriminant. An unknown value gives the strictest level.
     #[must_use]
     pub fn from_number(n: u8) -> Intake {
         match n {
@@ -129,14 +127,14 @@ impl Intake {
         }
     }
 
-    /// Whether it lets this in.
+    /// Whether this level admits `action`.
     #[must_use]
     pub fn takes(self, action: &Action) -> bool {
         match action {
             Action::Create(_) | Action::Edit { .. } | Action::Schedule { .. } => self == Intake::All,
             Action::Start { .. } | Action::Bid { .. } | Action::MaxBid { .. } => self < Intake::NoBids,
             Action::AskIn | Action::Stand { .. } => self < Intake::NoBids,
-            // These end or calm something, or keep what is live whole.
+            // These wind auctions down, or keep live ones consistent.
             Action::Pause { .. }
             | Action::Resume
             | Action::Extend { .. }
@@ -148,7 +146,7 @@ impl Intake {
     }
 }
 
-/// The node's reasons, and whoever wants to know.
+/// The node's current health problems, as a watchable set.
 #[derive(Debug)]
 pub(crate) struct Fitness {
     reasons: watch::Sender<BTreeSet<Unfit>>,
@@ -163,7 +161,7 @@ impl Default for Fitness {
 }
 
 impl Fitness {
-    /// A reason is there, or isn't any more.
+    /// Raises or clears a problem.
     pub(crate) fn set(&self, reason: Unfit, is_so: bool) {
         self.reasons.send_if_modified(|reasons| {
             let changed = if is_so {
@@ -184,17 +182,17 @@ impl Fitness {
         });
     }
 
-    /// Nothing speaks against leading.
+    /// Whether the node is healthy.
     pub(crate) fn is_fit(&self) -> bool {
         self.reasons.borrow().is_empty()
     }
 
-    /// What speaks against it now.
+    /// The current problems.
     pub(crate) fn reasons(&self) -> BTreeSet<Unfit> {
         self.reasons.borrow().clone()
     }
 
-    /// What speaks against it, and each change.
+    /// Watches the set of problems.
     pub(crate) fn subscribe(&self) -> watch::Receiver<BTreeSet<Unfit>> {
         self.reasons.subscribe()
     }
@@ -203,9 +201,9 @@ impl Fitness {
 /// When a disk counts as stalled.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct StallOptions {
-    /// A batch in hand for so long is a stall.
+    /// A WAL batch that takes this long is a stall.
     pub after: Duration,
-    /// So long without one, and it is over.
+    /// The problem clears after this long without a stall.
     pub clear: Duration,
 }
 
@@ -218,7 +216,7 @@ impl Default for StallOptions {
     }
 }
 
-/// The disk as it is looked at again and again.
+/// The disk health probe.
 pub(crate) struct Checkup {
     options: StallOptions,
     stalled_at: Option<Instant>,
@@ -232,8 +230,8 @@ impl Checkup {
         }
     }
 
-    /// What speaks against the disk at `now`. `stalled`: for how long it has had its batch in hand; `ailing`: it could not
-    /// prepare a file, and not for want of room.
+    /// The disk's problems at `now`. `stalled` is the age of the WAL batch in progress. `ailing` is whether preparing a
+    /// segment failed for a reason other than lack of space.
     pub(crate) fn look(
         &mut self,
         now: Instant,
@@ -275,7 +273,7 @@ mod tests {
         };
         let began = Instant::now();
         let mut checkup = Checkup::new(options);
-        // (at, pressure, in hand for, ailing, what speaks against it)
+        // (time, pressure, batch age, ailing, expected problems)
         for (at, pressure, stalled, ailing, why) in [
             (0, Pressure::Ample, 0, false, vec![]),
             (50, Pressure::Ample, 999, false, vec![]),

@@ -1,18 +1,18 @@
-//! Where a voter's log ends, from the vote that it gave.
+//! Uses the last log id in a granted vote to skip a new leader's probing of that follower's log.
 //!
 //! ```text
-//!   openraft, elected: "do you have entry 4500? 6750? 7875? …"  one question after the other, a dozen for 9,000 entries
-//!   its voter, before: "you have my vote; my log ends at 9000, of leader 3"  -->  all of these are answered here
+//!   openraft, once elected: "do you have entry 4500? 6750? 7875? …"  sequential probes, a dozen for 9,000 entries
+//!   the voter, earlier:     "vote granted; my log ends at 9000, from leader 3"  -->  the probes are resolved locally
 //! ```
 //!
-//! A new leader looks for the last entry that it shares with a follower by halves, and sends nothing new before it is found:
-//! on busy nodes a shard stood still for a tenth of a second for that. Whoever gave its vote has told where its log ends, though.
-//! If our log ends with entries of the same leader, no sooner, theirs is the beginning of ours: a leader's entries have one order,
-//! and the same ones before them. The vote is on their disk behind those entries.
+//! A new leader finds each follower's match index by binary search, and replicates nothing new until then. On busy
+//! nodes that stalls a shard for about 100 ms. But a vote response includes the voter's last log id. If both logs end
+//! with entries from the same leader, and the voter's is no longer, then it is a prefix of the leader's (Raft's Log
+//! Matching property). Those entries are durable, because the vote was written after them.
 //!
-//! openraft takes every answer for a sign of life, which these are not. What is written needs true answers for its own entries,
-//! but a read is confirmed by signs of life alone. So no answer is given here later than `GIVEN_FOR` after the vote, and reads
-//! wait until then.
+//! openraft counts every response as proof of leadership, which these local ones are not. Writes are safe, because new
+//! entries need real acknowledgements, but `ReadIndex` relies on that proof alone. So the hints expire `GIVEN_FOR`
+//! after the vote, and reads wait until then.
 
 use crate::types::{LogId, TypeConfig, Vote};
 use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
@@ -20,22 +20,22 @@ use parking_lot::Mutex;
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::Instant;
 
-/// For how long a vote answers for the log of who gave it: many times what the search takes.
+/// Lifetime of a hint. It is many times as long as the search takes.
 const GIVEN_FOR: Duration = Duration::from_millis(50);
 
 struct Grant {
     vote: Vote,
-    /// The voter has everything of our log up to this index.
+    /// The voter's log matches the local one up to this index.
     upto: u64,
     until: Instant,
 }
 
-/// The votes that a group's replica here was given lately, by replica.
+/// Log hints from the votes that this replica recently received, by voter.
 #[derive(Default)]
 pub(crate) struct Grants(Mutex<BTreeMap<u64, Grant>>);
 
 impl Grants {
-    /// Takes in what `voter` said.
+    /// Records a vote response, if it proves that the voter's log is a prefix of the local one.
     pub(crate) fn note(
         &self,
         voter: u64,
@@ -70,7 +70,7 @@ impl Grants {
         holds.then_some(last)
     }
 
-    /// Returns when all signs of life from now on are true ones.
+    /// Waits until all hints have expired, after which every response is a real one.
     pub(crate) async fn over(&self) {
         let last = self.0.lock().values().map(|grant| grant.until).max();
         if let Some(last) = last.filter(|until| *until > Instant::now()) {
@@ -92,8 +92,8 @@ mod tests {
         }
     }
 
-    /// Replica 1 stands in term 5 with a log that ends at `ours`; replica 2 votes, its log ending at `theirs`. Is it known to
-    /// have entries up to `last` when the leader of `term` asks `after` ms later?
+    /// Replica 1 campaigns in term 5 with its log ending at `ours`, and replica 2 responds with `theirs`. Checks
+    /// whether a probe for index `last`, sent in `term` after `after` ms, is resolved locally.
     fn check(ours: LogId, theirs: LogId, granted: bool, (term, last, after): (u64, u64, u64), known: bool) {
         let (grants, now) = (Grants::default(), Instant::now());
         let vote = |term| Vote::new(term, 1);
@@ -119,7 +119,7 @@ mod tests {
         check(id(3, 100), id(3, 100), true, now, true);
         check(id(3, 100), id(3, 90), true, now, true);
         check(id(3, 100), id(3, 89), true, now, false);
-        // Its last entries may not be ours.
+        // The voter's last entries may differ from the leader's.
         check(id(3, 100), id(2, 100), true, now, false);
         check(id(3, 100), id(3, 101), true, now, false);
         check(id(3, 100), id(3, 100), false, now, false);

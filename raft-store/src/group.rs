@@ -1,4 +1,4 @@
-//! One Raft group on this node: its replica, and the way in.
+//! The local replica of one Raft group: wraps openraft and provides proposals, `ReadIndex` and leadership updates.
 //!
 //! ```text
 //!   Proposer --propose--> queue --> forwarder task --write().with_leader(term)--> openraft
@@ -6,21 +6,21 @@
 //!   applied, or refused, or unknown  <--------------- responder --------------------'
 //! ```
 //!
-//! Why the forwarder: `propose` must take its place in the log's order when it is *called*, and openraft's own call takes
-//! it when it is *polled*. One task passes proposals on in the order of calls and waits for no result.
+//! `propose` must fix an entry's log position when it is *called*, but openraft fixes it when its future is *polled*.
+//! So one forwarder task submits proposals in call order, without waiting for results.
 //!
-//! `with_leader` names the term that the proposer believes in: openraft compares it with its own before it logs anything,
-//! so an entry of an old office is refused, and never logged under a newer term.
+//! `with_leader` fences a proposal with the proposer's term. openraft checks it before appending, so an entry from an
+//! old term is rejected instead of being logged in a newer one. Never use `client_write*`, which has no such fence.
 //!
-//! Only `ForwardToLeader` means that nothing was logged. A discarded entry may have been committed by another leader
-//! meanwhile; after a stop nobody knows. Those are *unknown*.
+//! Only `ForwardToLeader` proves that nothing was logged. Every other failure has an *unknown* outcome: another leader
+//! may have committed a discarded entry, and the same holds after a shutdown.
 //!
-//! A leader that restarts does not take up its old term again (`enable_leader_restore` is off): stamps of an office must
-//! not go on in another life of the process.
+//! A restarted leader does not resume its old term (`enable_leader_restore` is off), because a leader epoch's
+//! timestamps must not continue in another process.
 //!
-//! A shard that rests has no lease in openraft: before a proposal is passed on, the forwarder asks the followers once.
+//! A quiesced leader's openraft lease has expired, so the forwarder renews it with a heartbeat before it proposes.
 //!
-//! Deliberately absent: `client_write*` (unguarded), lease reads, openraft's own ticks (see `pulse`).
+//! Lease reads are not used, and `pulse` replaces openraft's own ticks.
 
 mod wake;
 
@@ -65,9 +65,9 @@ use std::{
 use tokio::sync::{mpsc, oneshot, watch};
 use wake::{Wake, forward};
 
-/// Proposals that wait for the forwarder. Above the proposer's window: it never fills.
+/// Capacity of the forwarder's queue. It exceeds the proposer's window, so the proposer cannot fill it.
 const PROPOSALS_MAX: usize = 1024;
-/// Longest wait for a majority; less than whoever asks from elsewhere waits for the answer.
+/// Commit timeout of `decree`. It is shorter than a remote caller's RPC timeout.
 const DECREE_PATIENCE: Duration = Duration::from_secs(5);
 
 type Outcome = OneshotReceiverOf<TypeConfig, ClientWriteResult<TypeConfig>>;
@@ -75,33 +75,33 @@ type Outcome = OneshotReceiverOf<TypeConfig, ClientWriteResult<TypeConfig>>;
 struct Proposal {
     term: u64,
     payload: Payload,
-    /// Where the outcome will come from, once openraft has the proposal; dropped if it never took it.
+    /// Receives the outcome channel once openraft has accepted the proposal. Dropped if it never does.
     passed: oneshot::Sender<Outcome>,
 }
 
-/// What every group of a node shares.
+/// Resources shared by all groups of a node.
 #[derive(Clone)]
 pub(crate) struct Ground {
     pub(crate) wal: Wal,
     pub(crate) peers: Arc<Peers>,
     pub(crate) snapshots: SnapshotDir,
-    /// Where settled auctions lie.
+    /// The directory for cold auctions.
     pub(crate) cold: ColdDir,
-    /// Free bytes that a snapshot from another node must leave.
+    /// Free bytes that must remain after receiving a snapshot.
     pub(crate) low_water: u64,
     pub(crate) raft: RaftOptions,
     pub(crate) limits: Limits,
-    /// Told why this node must stop.
+    /// Receives the reason when this node must stop.
     pub(crate) failed: watch::Sender<Option<String>>,
-    /// The cluster's version.
+    /// The active cluster version.
     pub(crate) agreed: Arc<Agreed>,
-    /// When the host began: the zero of all replicas' clocks.
+    /// The host's start time, and the origin of all replicas' timers.
     pub(crate) began: tokio::time::Instant,
-    /// Rises with each change of any group's leadership.
+    /// Incremented on each leadership change in any group.
     pub(crate) led: watch::Sender<u64>,
-    /// Rises with each replica that is woken.
+    /// Incremented whenever a quiesced replica wakes.
     pub(crate) woken: watch::Sender<u64>,
-    /// Rises with each replica that damage to its settled auctions has ended.
+    /// Incremented whenever a corrupt cold record stops a replica.
     pub(crate) hurt: watch::Sender<u64>,
 }
 
@@ -113,28 +113,27 @@ pub(crate) struct Group {
     pub(crate) log: LogStore,
     pub(crate) replica: Arc<Replica>,
     pub(crate) rest: Arc<Rest>,
-    /// Its snapshot.
     file: SnapshotFile,
-    /// Where snapshots come in, and what they must leave free.
+    /// The directory for incoming snapshots, which must leave `low_water` bytes free.
     pub(crate) snapshots: SnapshotDir,
     pub(crate) low_water: u64,
     leadership: watch::Sender<Leadership>,
     proposals: mpsc::Sender<Proposal>,
     wake: Wake,
-    /// The last hand-over that was begun here.
+    /// The last leadership transfer that this replica started.
     pub(crate) handing: Mutex<Option<Handing>>,
-    /// The votes that it was given.
+    /// Log positions from granted votes.
     grants: Arc<Grants>,
-    /// Set when it is stopped on purpose.
+    /// Set by a deliberate shutdown.
     stopping: OnceLock<()>,
     failed: watch::Sender<Option<String>>,
 }
 
-/// Why a group isn't open.
+/// Why a group failed to open.
 pub(crate) enum NotOpened {
-    /// What this replica has is damaged, and others may have it: it stays shut. With what its log was found to be.
+    /// The replica is corrupt and stays closed until it is rebuilt from its peers. Carries its recovered WAL state.
     Hurt(String, Option<Found>),
-    /// This node can't go on.
+    /// A fatal error for the whole node.
     Failed(String),
 }
 
@@ -145,10 +144,10 @@ impl From<String> for NotOpened {
 }
 
 impl Group {
-    /// Recovers the replica and starts it. It answers no one before the host has put it among `Groups`.
+    /// Recovers and starts the replica. It serves no RPC until the host registers it in `Groups`.
     ///
-    /// Boxed, as `Host::open_in` is: a future's code is compiled where it is awaited, and this one brings all of openraft. So that
-    /// is once here, and not again in each binary.
+    /// The future is boxed, like that of `Host::open_in`. An unboxed future is compiled where it is awaited, which
+    /// would instantiate all of openraft again in each binary.
     pub(crate) fn open(
         ground: &Ground,
         shard: ShardId,
@@ -214,7 +213,7 @@ impl Group {
         Ok(group)
     }
 
-    /// Tells the host why it must stop; the first reason stays.
+    /// Reports a fatal error to the host. The first reason wins.
     pub(crate) fn fail(&self, why: &str) {
         self.failed.send_if_modified(|present| {
             let first = present.is_none();
@@ -223,9 +222,9 @@ impl Group {
         });
     }
 
-    /// Another replica has this digest at this index: if it isn't ours, this replica ends.
+    /// Compares another replica's state digest at `index` with the local one. A mismatch is fatal and returns `false`.
     pub(crate) fn compare(&self, index: u64, digest: &[u8]) -> bool {
-        // A digest of another length is another build's.
+        // A digest of another length comes from another build and cannot be compared.
         let Ok(digest) = digest.try_into() else { return true };
         match self.replica.marks.lock().tell(index, digest) {
             Ok(()) => true,
@@ -237,19 +236,20 @@ impl Group {
         }
     }
 
-    /// Where a replica of the group lives, as its members know.
+    /// The node that hosts `replica`, according to the group's membership.
     pub(crate) fn home_of(&self, replica: u64) -> Option<NodeId> {
         let metrics = self.raft.server_metrics();
         let members = metrics.borrow_watched().membership_config.clone();
         members.get_node(&replica).map(|home| home.node())
     }
 
-    /// Who leads now, as this replica knows it.
+    /// The current leadership, as known to this replica.
     pub(crate) fn led(&self) -> Leadership {
         *self.leadership.borrow()
     }
 
-    /// Gives the group its first members, unless it has some. Every founder may call it: all name the same.
+    /// Sets the initial membership, unless the group has one. Every initial member may call this with the same
+    /// `members`.
     pub(crate) async fn initialize(&self, members: BTreeMap<u64, Home>) -> Result<(), String> {
         if self.raft.is_initialized().await.map_err(|error| error.to_string())? {
             return Ok(());
@@ -257,7 +257,7 @@ impl Group {
         self.raft.initialize(members).await.map_err(|error| error.to_string())
     }
 
-    /// Makes sure that a leader here may write, for what doesn't go through `write`.
+    /// Renews the leader lease if necessary. For writes that bypass `write`.
     pub(crate) async fn up(&self) {
         self.wake.up().await;
     }
@@ -286,13 +286,13 @@ impl Group {
         })
     }
 
-    /// Proposes what may be asked for again, and waits so long: a leader without a majority would never say.
+    /// Proposes a payload that is safe to retry, with a timeout: a leader without a quorum would never respond.
     pub(crate) async fn decree(&self, term: u64, payload: Payload) -> Result<Answer, ProposeError> {
         let written = tokio::time::timeout(DECREE_PATIENCE, self.write(term, payload));
         written.await.unwrap_or(Err(ProposeError::Unknown))
     }
 
-    /// Returns when this replica is known to lead, and has applied all that was committed before the call.
+    /// `ReadIndex`: confirms leadership and waits until all entries committed before the call are applied.
     pub(crate) async fn read_index(&self, patience: Duration) -> Result<(), Option<NodeId>> {
         let confirmed = async {
             self.grants.over().await;
@@ -315,14 +315,14 @@ impl Group {
         }
     }
 
-    /// Stops the replica. Its log stays open for others.
+    /// Stops the replica. The shared WAL stays open.
     pub(crate) async fn shutdown(&self) {
         let _ = self.stopping.set(());
         if let Err(error) = self.raft.shutdown().await {
             tracing::error!(shard = self.shard.0, %error, "the group ended badly");
         }
         let file = self.file.clone();
-        // openraft doesn't wait for an image that is being written, and its name may be another replica's next.
+        // openraft does not wait for a snapshot write in progress, and the next replica may reuse the file name.
         let _ = blocking(move || {
             file.close();
             Ok(())
@@ -331,8 +331,8 @@ impl Group {
     }
 }
 
-/// Why openraft didn't start. It applies at once what the log says is committed: damage that an entry meets then shuts this
-/// replica, as it does later, and not the node.
+/// Classifies an openraft start failure. openraft applies committed entries during startup, and corruption found then
+/// closes only this replica, as it does at run time.
 fn not_started(replica: &Replica, log: &LogStore, id: u64, error: &impl std::fmt::Display) -> NotOpened {
     match replica.hurt.get() {
         Some(why) => NotOpened::Hurt(why.clone(), Some(log.leave(id).hurt_by(why))),
@@ -346,7 +346,7 @@ impl Log for Group {
         Box::pin(async move {
             match written.await? {
                 Answer::Entry(applied) => Ok(applied),
-                // Not what was proposed: nothing can be said of it.
+                // The response does not match the proposal, so its outcome is unknown.
                 _ => Err(ProposeError::Unknown),
             }
         })
@@ -399,7 +399,7 @@ async fn open_storage(
     Ok((log, cold))
 }
 
-/// The replica's settled auctions on disk, as its snapshot names them.
+/// Opens the replica's cold store at the extent recorded in its snapshot.
 async fn settled(ground: &Ground, shard: ShardId, id: u64, file: SnapshotFile) -> io::Result<ColdStore> {
     let place = ground.cold.clone();
     blocking(move || {
@@ -409,12 +409,12 @@ async fn settled(ground: &Ground, shard: ShardId, id: u64, file: SnapshotFile) -
     .await
 }
 
-/// Makes the snapshot's file this replica's own, or none, and sees that it goes as far as the log has been thrown away.
-/// Returns the snapshot's last log id. `InvalidData` means that the replica is corrupt.
+/// Removes a snapshot file that belongs to another replica, and checks that the snapshot covers the purged log. Returns
+/// the snapshot's last log id. `InvalidData` means that the replica is corrupt.
 async fn prepare(ground: &Ground, shard: ShardId, id: u64, found: Option<&Found>) -> io::Result<Option<LogId>> {
     let place = ground.clone();
     let file = SnapshotFile::new(&ground.snapshots, shard.0);
-    // Whatever lies there was another replica's.
+    // In that case any snapshot file was left by another replica.
     let foreign = found.and_then(Found::born) != Some(id);
     let snapshot = blocking(move || {
         if foreign {
@@ -447,26 +447,26 @@ fn config(options: &RaftOptions) -> Result<Config, String> {
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let config = Config {
         cluster_name: "rushroom".into(),
-        // `pulse` looks at all groups at once, and triggers heartbeats and elections.
+        // `pulse` ticks all groups together, and triggers heartbeats and elections.
         enable_tick: false,
-        // Without ticks only the deadline of one heartbeat, which must be of use while the lease lasts. (A deadline as
-        // short as the pace made leaders lose office on a busy machine: each answer came, and each too late.)
+        // Without ticks this is only the heartbeat RPC deadline, which must fit in the lease. A deadline as short as
+        // the heartbeat period makes every response late on a busy machine, and the leader loses its lease.
         heartbeat_interval: ms(options.election_max) * 2 / 3,
         election_timeout_min: ms(options.election_max) - 1,
-        // The lease.
+        // The leader lease.
         election_timeout_max: ms(options.election_max),
         install_snapshot_timeout: ms(options.snapshot_rpc),
         enable_pre_vote: Some(options.pre_vote),
         enable_leader_restore: Some(false),
         max_payload_entries: options.append_entries_max,
-        // When to make snapshots and what to purge is decided in bytes, by `janitor`.
+        // `janitor` triggers snapshots and purges by size in bytes.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX / 2,
-        // What doesn't fit waits in front of the group, where it has a bound of its own.
+        // Any excess waits in the bounded queue in front of the group.
         api_channel_size: Some(options.group_queue),
         notification_channel_size: Some(options.group_queue),
         state_machine_channel_size: Some(256),
-        // For statistics that nobody asks for: the default would set 144 KiB a replica aside.
+        // Sizes statistics that are unused here. The default reserves 144 KiB per replica.
         log_stage_capacity: Some(1),
         api_batch_capacity: 256,
         ..Config::default()
@@ -474,7 +474,7 @@ fn config(options: &RaftOptions) -> Result<Config, String> {
     config.validate().map_err(|error| error.to_string())
 }
 
-/// Tells the proposer and the host who leads; and the host, when the group stopped by itself.
+/// Publishes leadership changes to the proposer and the host, and reports an unexpected stop to the host.
 async fn follow_leadership(group: Arc<Group>, led: watch::Sender<u64>, hurt: watch::Sender<u64>) {
     let mut server = group.raft.server_metrics();
     let mut data = group.raft.data_metrics();
@@ -489,7 +489,7 @@ async fn follow_leadership(group: Arc<Group>, led: watch::Sender<u64>, hurt: wat
         if changed {
             led.send_modify(|count| *count += 1);
         }
-        // Only a leader that isn't leading yet has to look at what is applied: elsewhere that changes all the time.
+        // The applied index changes constantly, so only a newly elected leader watches it.
         let waits = known.elected && !known.leading;
         let changed = tokio::select! {
             changed = server.changed() => changed,
@@ -504,7 +504,7 @@ async fn follow_leadership(group: Arc<Group>, led: watch::Sender<u64>, hurt: wat
         known.leader = None;
     });
     if group.replica.hurt.get().is_some() && group.shard != ShardId::META {
-        // The host closes it; other replicas have what this one can't read. (Without the map a node is of no use.)
+        // The host closes just this replica, as its peers have the data. A corrupt shard 0 is fatal for the node.
         hurt.send_modify(|count| *count += 1);
     } else if group.stopping.get().is_none() {
         let why = match &group.raft.metrics().borrow_watched().running_state {
@@ -516,10 +516,10 @@ async fn follow_leadership(group: Arc<Group>, led: watch::Sender<u64>, hurt: wat
     }
 }
 
-/// Who leads, and whether it is this replica, be it that it can't act yet.
+/// Derives `Leadership` from openraft's metrics.
 ///
-/// A leader's first own entry is a blank one. Until that is applied here, entries of earlier leaders may still be missing from
-/// the state. It may propose before: what it proposes comes behind them (`wake` makes sure that a majority answers).
+/// A new leader's first entry is a no-op. Until it is applied, the state may lack entries from earlier terms. The
+/// leader may already propose, because its entries are ordered after them (`wake` checks that a quorum responds).
 fn leadership(metrics: &RaftServerMetrics<TypeConfig>, applied: Option<LogId>, me: u64) -> Leadership {
     let vote = metrics.vote;
     let node = |replica| metrics.membership_config.get_node(&replica).map(|home| home.node());

@@ -1,15 +1,13 @@
-//! This node's replicas of all groups: the way into the crate.
+//! The multi-Raft host: owns this node's replicas of all groups, and is the crate's entry point.
 //!
 //! ```text
-//!   open: lock the folder --> recover the log --> start shard 0 --> (map) --> start the shards that the map gives us
-//!   a newer map: seats are left and taken (`seats`); meta's leader moves replicas (`mover`)
-//!   shutdown: hand leaderships over --> stop proposers --> stop groups --> close the log
+//!   open: lock the directory --> recover the WAL --> start shard 0 --> (map) --> start the assigned shards
+//!   new map: close and open replicas (`seats`); the leader of shard 0 moves replicas (`mover`)
+//!   shutdown: transfer leaderships --> stop proposers --> stop groups --> close the WAL
 //! ```
 //!
-//! A host answers for its own replicas only: whoever asks the wrong node is told so, with a hint, and asks again. One
-//! `Host` is one node; several can live in one process, as tests do.
-//!
-//! Deliberately absent: routing to other nodes (`router`).
+//! A host serves only its own replicas and never forwards. A request sent to the wrong node fails with a leader hint,
+//! and the caller (`router`) retries there. One `Host` is one node; tests run several in one process.
 
 mod admission;
 mod care;
@@ -58,7 +56,7 @@ use std::{
 };
 use tokio::{sync::watch, task::JoinSet};
 
-/// How long a read waits for a majority, or for the version that was asked for.
+/// How long a read waits for a quorum, or for the requested version.
 const READ_PATIENCE: Duration = Duration::from_secs(1);
 
 /// This node's replicas. Cheap to clone.
@@ -67,7 +65,7 @@ pub struct Host {
     inner: Arc<Inner>,
 }
 
-/// A shard's replica here, and its proposer (shard 0 has none: it has no clock).
+/// A local replica and its proposer. Shard 0 has no proposer, because it has no clock.
 pub(crate) struct Seat {
     pub(crate) group: Arc<Group>,
     pub(crate) proposer: Option<ProposerHandle>,
@@ -77,25 +75,25 @@ struct Inner {
     options: Options,
     ground: Ground,
     admission: Mutex<admission::AdmissionState>,
-    /// What recovery found of groups that aren't open yet.
+    /// Recovered WAL state of the groups that are not open.
     found: Mutex<HashMap<u32, Found>>,
     seats: RwLock<BTreeMap<ShardId, Arc<Seat>>>,
-    /// Rises when a seat is taken or left.
+    /// Incremented whenever a replica opens or closes.
     seats_version: AtomicU64,
     service: Groups,
     pulse: Arc<Pulse>,
     fitness: Arc<Fitness>,
     map: watch::Sender<Arc<ClusterMap>>,
-    /// By which version of it this node has taken its seats; `u64::MAX`: by none yet.
+    /// The map version that `seats` reflects, or `u64::MAX` before the first map.
     seated: AtomicU64,
-    /// What moves wait for, while this node leads shard 0.
+    /// What blocks each shard move. Filled only while this node leads shard 0.
     waits: watch::Sender<BTreeMap<ShardId, String>>,
     tasks: Mutex<JoinSet<()>>,
-    /// Those that hold on to shard 0's replica.
+    /// Tasks that hold a reference to the replica of shard 0.
     meta_tasks: Mutex<JoinSet<()>>,
-    /// Held while a shard is founded anew here: one at a time.
+    /// Serializes restores and unsafe recoveries on this node.
     refounding: tokio::sync::Mutex<()>,
-    /// Locked while the host lives, so that no other process opens the folder.
+    /// File lock that keeps other processes out of the data directory.
     _lock: Option<File>,
 }
 
@@ -109,7 +107,7 @@ impl Inner {
     }
 }
 
-/// Returns when the group is known to be led here, with all that was committed before applied.
+/// `ReadIndex` barrier: confirms that this replica leads and has applied every entry committed before the call.
 async fn confirmed(group: &Group) -> Result<(), ReadError> {
     group.read_index(READ_PATIENCE).await.map_err(|hint| match hint {
         Some(hint) => ReadError::NotLeader { hint: Some(hint) },
@@ -117,7 +115,8 @@ async fn confirmed(group: &Group) -> Result<(), ReadError> {
     })
 }
 
-/// An auction whose version is `seq` at least. A replica may be behind and waits for it; whoever leads has all that there is.
+/// Reads an auction at version `seq` or later. A follower waits to catch up. A confirmed leader fails at once, because
+/// no newer version exists.
 async fn reached(group: &Group, auction: &AuctionId, seq: u64) -> Result<AuctionView, ReadError> {
     let mut applied = group.replica.applied.subscribe();
     let mut asked = false;
@@ -126,7 +125,7 @@ async fn reached(group: &Group, auction: &AuctionId, seq: u64) -> Result<Auction
             applied.borrow_and_update();
             match group.replica.view(auction).await? {
                 Some((view, _)) if view.seq >= seq => return Ok(view),
-                // It is over for good: waiting would read its record again with each entry, in vain.
+                // The auction is final. Waiting would only reread its record after every entry.
                 Some((_, false)) => return Err(ReadError::Behind),
                 None if asked => return Err(ReadError::NotFound),
                 Some(_) if asked => return Err(ReadError::Behind),
@@ -143,23 +142,23 @@ async fn reached(group: &Group, auction: &AuctionId, seq: u64) -> Result<Auction
 }
 
 impl Host {
-    /// Recovers what lies in `options.dir`, starts this node's groups, and dials peers when there is something to say.
+    /// Recovers the data in `options.dir` and starts this node's groups. Peer connections are opened lazily.
     ///
     /// # Errors
-    /// When the folder is in use, unreadable, or damaged.
+    /// If the data directory is locked, unreadable or corrupt.
     pub async fn open(options: Options) -> Result<Host, OpenError> {
         Host::open_in(options, World::real()).await
     }
 
-    /// The same in any world.
+    /// Like `open`, in a real or simulated environment.
     ///
     /// # Errors
-    /// When the folder is in use, unreadable, or damaged.
+    /// If the data directory is locked, unreadable or corrupt.
     pub fn open_in(options: Options, world: World) -> BoxFuture<'static, Result<Host, OpenError>> {
         Box::pin(open::open(options, world))
     }
 
-    /// What other nodes' replicas talk to: mount it on the gRPC server of this node's `grpc` address.
+    /// The Raft gRPC service for peers. Mount it on the server at this node's `grpc` address.
     #[must_use]
     pub fn raft_service(&self) -> RaftServer<RaftService> {
         let service = RaftService {
@@ -171,49 +170,49 @@ impl Host {
             .max_encoding_message_size(MESSAGE_MAX)
     }
 
-    /// A shard's group, if a replica of it is here.
+    /// The local replica of `shard`, if there is one.
     pub(crate) fn group(&self, shard: ShardId) -> Option<Arc<Group>> {
         self.inner.seat(shard).map(|seat| seat.group.clone())
     }
 
-    /// This node.
+    /// This node's id.
     #[must_use]
     pub fn node(&self) -> NodeId {
         self.inner.options.node
     }
 
-    /// The newest cluster map that this node knows (epoch 0: none yet), and its changes.
+    /// Watches the latest cluster map known to this node. Epoch 0 means that there is none yet.
     #[must_use]
     pub fn map(&self) -> watch::Receiver<Arc<ClusterMap>> {
         self.inner.map.subscribe()
     }
 
-    /// How much room the log's disk has, and its changes: below `Ample`, bids should be refused early.
+    /// Watches free space on the WAL disk. Below `Ample`, callers should reject bids early.
     #[must_use]
     pub fn disk(&self) -> watch::Receiver<wal::Pressure> {
         self.inner.ground.wal.pressure()
     }
 
-    /// For how long the log's disk has had the batch in hand; 0 when it rests. A leader on a disk that hangs had better
-    /// hand over.
+    /// How long the current WAL batch has been in progress, or zero if the WAL is idle. A leader with a stalled disk
+    /// should transfer its leadership.
     #[must_use]
     pub fn disk_stalled(&self) -> Duration {
         self.inner.ground.wal.stalled()
     }
 
-    /// Why this node had better not lead, and its changes; empty: it may.
+    /// Watches the health problems that disqualify this node from leading. The set is empty on a healthy node.
     #[must_use]
     pub fn unfit(&self) -> watch::Receiver<BTreeSet<Unfit>> {
         self.inner.fitness.subscribe()
     }
 
-    /// This node's clocks among its peers'.
+    /// This node's clock skew relative to its peers.
     #[must_use]
     pub fn clock(&self) -> NodeClock {
         self.inner.pulse.fleet().status()
     }
 
-    /// Has a map, and every group of this node knows a leader.
+    /// Whether the node has a cluster map and each of its groups has a known leader.
     #[must_use]
     pub fn ready(&self) -> bool {
         let map = self.inner.map.borrow().clone();
@@ -227,7 +226,7 @@ impl Host {
                 .all(|(shard, _)| led(shard) || map.is_sealed(shard))
     }
 
-    /// Gives a command to this node's replica of `shard`, which answers for itself only.
+    /// Submits a command to the local replica of `shard`. It is never forwarded to another node.
     pub async fn submit(&self, shard: ShardId, epoch: u64, command: Command) -> Reply {
         let map = self.inner.map.borrow().clone();
         if epoch != map.epoch {
@@ -238,10 +237,10 @@ impl Host {
             && !forgets()
         {
             match seat.group.replica.cold_verdict(&command).await {
-                // It is settled: whoever leads says the same.
+                // The auction is final, so the leader would return the same verdict.
                 Ok(Some(verdict)) => return Reply::Verdict(verdict),
                 Ok(None) => {}
-                // What can't be read must not be logged: no replica that can't read it either could apply it.
+                // Do not log it: a replica that cannot read the cold record either could not apply it.
                 Err(_) => return Reply::NotJudged,
             }
         }
@@ -254,7 +253,7 @@ impl Host {
         }
     }
 
-    /// What this node's replica knows of a command's verdict without asking anyone, whoever leads: see `Shard::settled`.
+    /// A command's verdict, if the local replica can determine it without the leader. See `Shard::settled`.
     #[must_use]
     pub fn settled(&self, shard: ShardId, command: &Command) -> Option<Verdict> {
         let seat = self.inner.seat(shard)?;
@@ -262,20 +261,20 @@ impl Host {
         state.shard.settled(command)
     }
 
-    /// A command for a shard goes from here to its leader on another node: a replica here that rests wakes and has that one
-    /// speak, so that the loss of its machine is found out as soon as if the shard had been awake.
+    /// Reports that a command for `shard` is being forwarded to a remote leader. A quiesced local replica wakes and
+    /// requests a heartbeat, so a dead leader is detected as quickly as in an active shard.
     pub fn wanted(&self, shard: ShardId) {
         if let Some(seat) = self.inner.seat(shard) {
             self.inner.pulse.want(&seat.group);
         }
     }
 
-    /// An auction that is over for good, if this node's replica knows that it is. Nobody else needs to be asked: it stays so.
+    /// The auction, if the local replica knows that it is final. A final auction never changes, so no quorum is needed.
     pub async fn past(&self, shard: ShardId, auction: &AuctionId) -> Option<AuctionView> {
         self.inner.seat(shard)?.group.replica.past(auction).await
     }
 
-    /// One auction.
+    /// Reads an auction at the requested consistency level.
     ///
     /// # Errors
     /// See `ReadError`.
@@ -288,7 +287,7 @@ impl Host {
             #[cfg(feature = "sim")]
             Fresh::Linear if crate::sim::planted(crate::sim::Plant::StaleRead) => found(view().await?),
             Fresh::Linear => {
-                // Most of what is read is over, and stays as it is: nobody needs to be asked.
+                // Most reads are of final auctions, which never change and need no `ReadIndex` round.
                 if let Some(view) = group.replica.past(auction).await {
                     return Ok(view);
                 }
@@ -300,20 +299,20 @@ impl Host {
         }
     }
 
-    /// The auctions of a shard that aren't over, as this replica has them, in order of id.
+    /// Local read of a shard's unfinished auctions, ordered by id.
     ///
     /// # Errors
-    /// When no replica is here.
+    /// If this node has no replica of the shard.
     pub fn list(&self, shard: ShardId) -> Result<Vec<AuctionView>, ReadError> {
         let seat = self.inner.seat(shard).ok_or(ReadError::NotHere)?;
         let views = seat.group.replica.state.read().shard.going_on().collect();
         Ok(views)
     }
 
-    /// The sellers' streams that are up in a shard, as this replica has them: auction, node and stream.
+    /// Local read of a shard's active seller streams, as (auction, node, stream).
     ///
     /// # Errors
-    /// When no replica is here.
+    /// If this node has no replica of the shard.
     pub fn streams(&self, shard: ShardId) -> Result<Vec<(AuctionId, u64, Id)>, ReadError> {
         let seat = self.inner.seat(shard).ok_or(ReadError::NotHere)?;
         let state = seat.group.replica.state.read();
@@ -321,20 +320,19 @@ impl Host {
         Ok(state.shard.streams().map(owned).collect())
     }
 
-    /// The ids of a shard's auctions that are over, after `after`, in order, at most `limit`: there may be many, and most of them
-    /// lie on disk.
+    /// Up to `limit` ids of a shard's finished auctions after `after`, in order. Includes cold auctions.
     ///
     /// # Errors
-    /// When no replica is here.
+    /// If this node has no replica of the shard.
     pub fn over(&self, shard: ShardId, after: Option<&AuctionId>, limit: usize) -> Result<Vec<AuctionId>, ReadError> {
         let seat = self.inner.seat(shard).ok_or(ReadError::NotHere)?;
         Ok(seat.group.replica.over(after, limit))
     }
 
-    /// An auction's events after version `after`, at most `limit`, as this replica has them.
+    /// Local read of up to `limit` of an auction's events after version `after`.
     ///
     /// # Errors
-    /// When no replica, or no such auction, is here, or it can't be read.
+    /// If the replica or the auction is not on this node, or the auction is unreadable.
     pub async fn events(
         &self,
         shard: ShardId,
@@ -347,10 +345,10 @@ impl Host {
         events.ok_or(ReadError::NotFound)
     }
 
-    /// An auction's feed: complete after `from`, or opened by a snapshot.
+    /// Subscribes to an auction's feed. The feed resumes without a gap after `from`, or starts with a snapshot.
     ///
     /// # Errors
-    /// When no replica, or no such auction, is here, or it can't be read.
+    /// If the replica or the auction is not on this node, or the auction is unreadable.
     pub async fn follow(
         &self,
         shard: ShardId,
@@ -362,7 +360,7 @@ impl Host {
         seat.group.replica.feed.follow(log, auction, from).await
     }
 
-    /// The clocks of the shards that this node leads; not of those that rest, since nobody waits for them.
+    /// Clock readings of the shards that this node leads. Skips quiesced shards, whose clocks nothing waits on.
     #[must_use]
     pub fn readings(&self) -> Vec<Reading> {
         let seats = self.inner.seats();
@@ -381,17 +379,17 @@ impl Host {
         readings.collect()
     }
 
-    /// Some if every replica of this node rests: it changes when one is woken.
+    /// If all local replicas are quiesced, returns a receiver that changes when one wakes.
     #[must_use]
     pub fn at_rest(&self) -> Option<watch::Receiver<u64>> {
-        // Before the look, so that what wakes meanwhile isn't missed.
+        // Subscribe before checking, so that a concurrent wake-up is not missed.
         let woken = self.inner.ground.woken.subscribe();
         let seats = self.inner.seats.read();
         seats.values().all(|seat| seat.group.rest.is_resting()).then_some(woken)
     }
 
-    /// The index that this node's replica of a shard has applied, and a fingerprint of its state there. It reads the
-    /// whole state: for comparisons, not for a page that is looked at.
+    /// The local replica's applied index and state digest. This reads the whole state: use it for consistency checks,
+    /// not for status pages.
     #[must_use]
     pub fn digest(&self, shard: ShardId) -> Option<(u64, [u8; 32])> {
         let seat = self.inner.seat(shard)?;
@@ -399,20 +397,21 @@ impl Host {
         Some((state.applied, state.digest()))
     }
 
-    /// Every replica of this node. Cheap: nothing is hashed.
+    /// The status of every local replica. Cheap, because it computes no digest.
     #[must_use]
     pub fn status(&self) -> Vec<GroupStatus> {
         self.inner.seats().iter().map(|seat| status(seat)).collect()
     }
 
-    /// Whose lanes were behind when a shard's last offices were taken, as far as this node's replica applied their markers.
+    /// Auctions that had a backlog at a shard's recent leader changes. Covers only the epoch markers that the local
+    /// replica applied itself.
     #[must_use]
     pub fn behind(&self, shard: ShardId) -> Vec<Behind> {
         let seat = self.inner.seat(shard);
         seat.map_or_else(Vec::new, |seat| seat.group.replica.behind.lock().all())
     }
 
-    /// Who leads each group of this node, by the word of its replica here, and in which term. Cheap: nothing is hashed.
+    /// The term and leader of each local group, as known to the local replica.
     #[must_use]
     pub fn leaders(&self) -> Vec<(ShardId, u64, Option<NodeId>)> {
         let leader = |seat: &Arc<Seat>| {
@@ -422,19 +421,19 @@ impl Host {
         self.inner.seats().iter().map(leader).collect()
     }
 
-    /// Whether another node's signs of life come.
+    /// Whether the failure detector considers `node` alive.
     #[must_use]
     pub fn hears(&self, node: NodeId) -> bool {
         self.inner.pulse.lives(node)
     }
 
-    /// Rises whenever a group's leadership, as its replica here knows it, changes.
+    /// A counter that increments whenever a local replica sees a leadership change.
     #[must_use]
     pub fn leadership_changes(&self) -> watch::Receiver<u64> {
         self.inner.ground.led.subscribe()
     }
 
-    /// Resolves when the disk failed, or a replica stopped by itself, and this node must stop; with the reason.
+    /// Resolves with the reason when the node must stop, because the disk failed or a replica stopped unexpectedly.
     pub async fn failed(&self) -> String {
         let mut groups = self.inner.ground.failed.subscribe();
         let mut wal = self.inner.ground.wal.failed();
@@ -454,7 +453,7 @@ impl Host {
         self.inner.ground.wal.failed().borrow().is_some()
     }
 
-    /// Hands leaderships over, then stops all groups and the log.
+    /// Graceful shutdown: transfers leaderships, then stops all groups and the WAL.
     pub async fn shutdown(&self) {
         self.inner.pulse.leave();
         let seats = self.inner.seats();
@@ -464,9 +463,9 @@ impl Host {
         self.halt().await;
     }
 
-    /// Stops all groups and the log, and hands nothing over: others will notice.
+    /// Stops all groups and the WAL without transferring leaderships. Peers detect the loss and hold elections.
     pub async fn halt(&self) {
-        // Seats are not opened any more, and no snapshot begins.
+        // From here on no replica opens and no snapshot starts.
         let mut tasks = std::mem::take(&mut *self.inner.tasks.lock());
         tasks.shutdown().await;
         let mut tasks = std::mem::take(&mut *self.inner.meta_tasks.lock());
@@ -477,11 +476,11 @@ impl Host {
                 proposer.shutdown().await;
             }
         }
-        // Peers' streams end here, so that the gRPC server can, and so that no group is asked anything after its end.
+        // End the peers' streams, so that the gRPC server can stop and no RPC reaches a stopped group.
         self.inner.service.close();
         join_all(seats.iter().map(|seat| seat.group.shutdown())).await;
         let wal = self.inner.ground.wal.clone();
-        // Joining a thread; it fails only if that thread panicked, which the panic hook has told.
+        // This joins a thread. It fails only after a panic there, which the panic hook has logged.
         let _ = blocking(move || {
             wal.close();
             Ok(())
@@ -491,7 +490,7 @@ impl Host {
 }
 
 impl Seat {
-    /// Gives the leadership, if it is here, to a node that is `fit`, to the one `wished` for if possible.
+    /// If this replica leads, transfers leadership to a node that satisfies `fit`, preferably `wished`.
     pub(crate) async fn hand_over(&self, wished: Option<NodeId>, fit: impl Fn(NodeId) -> bool) -> Result<(), String> {
         let done = self.group.give_leadership(self.proposer.as_ref(), wished, fit).await;
         tracing::debug!(shard = self.group.shard.0, ?done, "handed over");
@@ -499,7 +498,8 @@ impl Seat {
     }
 }
 
-/// Whether this door lets in what is settled already (simulations only): the log refuses it as well.
+/// Whether the injected bug that skips the check for final auctions is on (simulation only). The state machine rejects
+/// such commands too.
 fn forgets() -> bool {
     #[cfg(feature = "sim")]
     return crate::sim::planted(crate::sim::Plant::DoorForgets);

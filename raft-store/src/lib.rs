@@ -1,4 +1,4 @@
-//! Shards as Raft groups: one durable order of money and time, kept by three nodes.
+//! Multi-Raft storage: each shard is a Raft group of three replicas that durably orders bids and the shard's time.
 //!
 //! ```text
 //!   commands --> lanes --> proposer --> port::Log --> group (openraft) --> wal (one per node, fsync)
@@ -9,12 +9,11 @@
 //!                                   '--> feed --> followers
 //! ```
 //!
-//! `Host` is the way in: it holds this node's replicas of every group, and shard 0 (`meta`) tells it which those are.
-//! What is decided lies in `auction`; when it is decided lies in `clock`, with the lanes and the proposer; that it stays
-//! decided lies in `wal`, `log_store`, `state_machine` and openraft. No type of openraft's leaves this crate.
+//! `Host` is the entry point. It owns this node's replicas, and the cluster map in shard 0 (`meta`) determines which
+//! those are. The `auction` crate is the state machine. `clock` timestamps, queues and proposes commands. `wal`,
+//! `log_store`, `state_machine` and openraft make them durable. No openraft type appears in this crate's API.
 //!
-//! Deliberately absent: HTTP, WebSockets, routing between nodes (the edge's), rules (the core's), what should
-//! move where (`placement`'s).
+//! HTTP, WebSockets and routing between nodes are in `router`. Replica placement decisions are in `placement`.
 
 mod behind;
 mod bootstrap;

@@ -1,11 +1,11 @@
-//! A group's members, as its leader sees and changes them: the hands of `mover`.
+//! Raft membership changes and leadership transfer, which a group's leader performs for `mover`.
 //!
-//! Every change names the members that it was decided on, by the log id of the entry that made them so: a decision that is
-//! out of date is refused, be it a step that was done already or one of a mover that has been deposed.
+//! Each change is conditional on the log id of the membership that it was planned against. That rejects stale changes,
+//! whether a repeated step or one from a deposed mover.
 //!
-//! Leadership is handed over before a leader loses its vote: a planned hand-over costs milliseconds, an election hundreds.
+//! Leadership is transferred before a leader is demoted. A transfer takes milliseconds, and an election hundreds.
 //!
-//! Deliberately absent: what should change, and when (`placement::mover`).
+//! `placement::mover` decides what to change, and when.
 
 use crate::{
     clock::proposer::ProposerHandle,
@@ -21,27 +21,27 @@ use std::{
 };
 use tokio::time::Instant;
 
-/// A change that takes longer is looked at again: it may still be done.
+/// Timeout of a membership change. The change may still commit, so the mover checks again.
 const CHANGE_PATIENCE: Duration = Duration::from_secs(5);
-/// How long a planned hand-over may take.
+/// Timeout of a leadership transfer.
 const HAND_OVER_PATIENCE: Duration = Duration::from_millis(500);
 
-/// How long a hand-over waits for the replica that should lead to have the last entries.
+/// How long a transfer waits for its preferred target to catch up.
 const HEIR_PATIENCE: Duration = Duration::from_millis(10);
-/// Entries that a replica may lack to be thought of as the next leader: what is on its way in a busy shard.
+/// Maximum lag in entries of a transfer candidate. It allows for the entries in flight on a busy shard.
 const NEAR: u64 = 64;
 
-/// A hand-over that was begun. From then on a leader takes no proposals and speaks no heartbeats, in that term, for good:
-/// openraft knows no way back. So whoever was named and doesn't come must be followed by another.
+/// A leadership transfer in progress. openraft cannot cancel one: the leader accepts no proposals and sends no
+/// heartbeats for the remainder of its term. If the target does not take over, another must be chosen.
 pub(crate) struct Handing {
     term: u64,
-    /// The replica that was named last.
+    /// The latest target replica.
     to: u64,
     at: Instant,
 }
 
 impl Handing {
-    /// Whether it was begun in this leadership, which stands still.
+    /// Whether this replica still leads in the term in which the transfer began.
     fn is_of(&self, known: Leadership) -> bool {
         known.leading && known.term == self.term
     }
@@ -50,12 +50,12 @@ impl Handing {
 /// A group that this node leads.
 pub(crate) struct Led {
     pub(crate) facts: GroupFacts,
-    /// What made its members what they are.
+    /// The log id of the current membership.
     pub(crate) members: Option<LogId>,
 }
 
 impl Group {
-    /// The group as its leader sees it; none if this replica doesn't lead.
+    /// The leader's view of the group, or `None` if this replica is not the leader.
     pub(crate) fn as_led(&self, me: NodeId, closes_in_ms: Option<u64>) -> Option<Led> {
         if !self.leadership().borrow().leading {
             return None;
@@ -78,7 +78,7 @@ impl Group {
         })
     }
 
-    /// The other nodes with a replica of this group, and how many entries each lacks; nothing unless this replica leads.
+    /// Each follower's node and its lag in entries. Empty unless this replica leads.
     pub(crate) fn followers(&self) -> Vec<(NodeId, u64)> {
         if !self.leadership().borrow().leading {
             return Vec::new();
@@ -87,14 +87,14 @@ impl Group {
         let metrics = metrics.borrow_watched();
         let lag = lag(&metrics);
         let others = metrics.membership_config.nodes().filter(|(id, _)| **id != self.id);
-        // One that never matched anything lacks everything.
+        // A follower without a match index lags by the whole log.
         let all = metrics.last_log_index.unwrap_or(0);
         others
             .map(|(id, home)| (home.node(), lag.get(&ReplicaId(*id)).copied().unwrap_or(all)))
             .collect()
     }
 
-    /// Changes who is a member, if the members are still those that were `seen`.
+    /// Changes the membership, provided that its log id is still `seen`.
     pub(crate) async fn change(&self, work: Work, seen: Option<LogId>) -> Result<(), String> {
         let present = {
             let metrics = self.raft.metrics();
@@ -117,7 +117,7 @@ impl Group {
                 (ChangeMembers::RemoveVoters([replica.0].into()), keep)
             }
             Work::Remove { replica, .. } => (ChangeMembers::RemoveNodes([replica.0].into()), true),
-            // Whatever was begun has its last set of voters already: adding nobody to it makes it the only one.
+            // An empty change completes a joint configuration, leaving only its new voter set.
             Work::Settle => (ChangeMembers::AddVoterIds(BTreeSet::new()), true),
             Work::HandOver(_) => return Err("no change of members".into()),
         };
@@ -133,8 +133,8 @@ impl Group {
         }
     }
 
-    /// Gives leadership to a voter that has the whole log, on a node that is `fit`: on the one `wished` for, if it is one of
-    /// them. Intake stands still for as long as it takes, and goes on here if nobody took over.
+    /// Transfers leadership to a caught-up voter on a node that satisfies `fit`, preferably `wished`. Admission pauses
+    /// during the transfer, and resumes if it fails.
     pub(crate) async fn give_leadership(
         &self,
         proposer: Option<&ProposerHandle>,
@@ -144,7 +144,7 @@ impl Group {
         if !self.leadership().borrow().leading {
             return Err("it doesn't lead".into());
         }
-        // Asked before intake stands still: perhaps nobody could take over.
+        // Check for a candidate before pausing admission.
         if !self.has_voter(&fit) {
             return Err("no other voter is fit to lead".into());
         }
@@ -161,13 +161,13 @@ impl Group {
         done
     }
 
-    /// The voter that is to lead next. Intake stands still, so whoever lacks an entry has it within moments: without waiting for
-    /// that, all leaderships of a node would go to whichever node is the quicker one.
+    /// Chooses the successor. Admission is paused, so lagging voters catch up within moments. Without that wait, all of
+    /// a node's leaderships would go to its fastest peer.
     async fn heir_soon(&self, wished: Option<NodeId>, fit: impl Fn(NodeId) -> bool) -> Option<u64> {
         if !self.has_voter(&fit) {
             return None;
         }
-        // Who was named already, and didn't come, is the last choice.
+        // A previous target that failed to take over is the last choice.
         let named = self.named();
         let wished = wished.filter(|wish| fit(*wish));
         let best = || {
@@ -190,7 +190,7 @@ impl Group {
             .or_else(|| self.heir(|_, node| fit(node)))
     }
 
-    /// Whether a node's replica has the log but for what is on its way at any moment, and no change of members is.
+    /// Whether a node's replica lags by at most `NEAR` entries, and no membership change is in progress.
     pub(crate) fn is_near(&self, node: NodeId) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -205,7 +205,7 @@ impl Group {
 
     async fn transfer(&self, to: u64) -> Result<(), String> {
         let mut leadership = self.leadership();
-        // Noted first: whoever asked for it may not wait for the outcome.
+        // Record it first, because the caller may drop this future.
         *self.handing.lock() = Some(Handing {
             term: leadership.borrow().term,
             to,
@@ -223,15 +223,15 @@ impl Group {
         }
     }
 
-    /// The replica that was named last as the next leader, while this one still leads.
+    /// The target of the latest transfer, while this replica still leads.
     fn named(&self) -> Option<u64> {
         let handing = self.handing.lock();
         let handing = handing.as_ref().filter(|handing| handing.is_of(self.led()));
         handing.map(|handing| handing.to)
     }
 
-    /// Whether it leads without being able to, since whoever it named didn't take over in time. Said once each time that is
-    /// waited for: who hears it names another.
+    /// Whether a transfer has timed out, leaving this leader unable to work. Returns `true` once per timeout, and the
+    /// caller must then choose another target.
     pub(crate) fn falls_mute(&self) -> bool {
         let mut handing = self.handing.lock();
         let Some(handing) = handing.as_mut().filter(|handing| handing.is_of(self.led())) else {
@@ -244,7 +244,7 @@ impl Group {
         mute
     }
 
-    /// Whether any other voter is on a node that is `fit`, be it that it lacks a little of the log now.
+    /// Whether another voter, caught up or not, is on a node that satisfies `fit`.
     pub(crate) fn has_voter(&self, fit: impl Fn(NodeId) -> bool) -> bool {
         let mut others = self
             .voters()
@@ -254,8 +254,8 @@ impl Group {
         others.any(|(_, node)| fit(node))
     }
 
-    /// Its voters and their nodes; two sets of them between two configurations. Given away, not lent: whoever judges a node
-    /// waits for others who read the same, and while openraft waits to write, nobody new may read.
+    /// The voters and their nodes, as two sets during joint consensus. Returns a copy, because holding the metrics
+    /// borrow while callers take other locks can deadlock with openraft's writer.
     pub(crate) fn voters(&self) -> Vec<Vec<(u64, NodeId)>> {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
@@ -265,7 +265,7 @@ impl Group {
         sets.map(|set| set.iter().filter_map(at_home).collect()).collect()
     }
 
-    /// A voter, on a node, that is `fit` and has the whole log.
+    /// A fully caught-up voter that satisfies `fit`.
     fn heir(&self, fit: impl Fn(u64, NodeId) -> bool) -> Option<u64> {
         let lag = lag(&self.raft.metrics().borrow_watched());
         let has_all = |voter: u64| voter != self.id && lag.get(&ReplicaId(voter)) == Some(&0);
@@ -275,13 +275,13 @@ impl Group {
     }
 }
 
-/// Whether the entry that made the members what they are is still on its way to a majority.
+/// Whether the current membership is not committed yet.
 fn is_pending(metrics: &RaftMetrics<TypeConfig>) -> bool {
     let made = metrics.membership_config.log_id().map(|id| id.index);
     made > metrics.local_committed.map(|id| id.index)
 }
 
-/// How many entries each other replica lacks.
+/// Each replica's lag in entries, where its match index is known.
 fn lag(metrics: &RaftMetrics<TypeConfig>) -> BTreeMap<ReplicaId, u64> {
     let last = metrics.last_log_index.unwrap_or(0);
     let Some(matched) = metrics.replication.as_ref() else {

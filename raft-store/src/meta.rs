@@ -1,19 +1,19 @@
-//! Shard 0: the cluster map, and how a cluster is born.
+//! Cluster bootstrap: shard 0, the meta shard, creates and stores the first cluster map.
 //!
 //! ```text
-//!   every founder: the same list of founders --> the same members of shard 0, by arithmetic
-//!   its leader:    no map yet? --> placement::place(founders) --> StoreMap{expected: 0} --> log
-//!   every node:    applies it --> opens the replicas that the map gives it
-//!   preferred replica of each shard: initializes its group, and so leads it first
+//!   each initial member: same member list --> derives the same membership of shard 0
+//!   its leader:          no map yet? --> placement::place(founders) --> StoreMap{expected: 0} --> log
+//!   each node:           applies the map --> opens the replicas assigned to it
+//!   preferred replica of each shard: initializes its group, and so becomes its first leader
 //! ```
 //!
-//! The map is computed once and stored: nobody else runs the arithmetic, so neither floats nor library versions can make
-//! two nodes disagree. Two leaders that both try are told apart by the compare-and-set on the epoch.
+//! Only the leader computes the map, so floating point or library differences cannot make nodes disagree. If two
+//! leaders try, the compare-and-set on the epoch picks one.
 //!
-//! All founders vote in shard 0: a founder more than `VOTERS_MAX` is refused at the start. A node that joins later follows
-//! shard 0 without a vote, so that every node has the map, and votes when the mover makes it.
+//! All initial members vote in shard 0, and startup rejects more than `VOTERS_MAX` of them. A node that joins later is
+//! a learner of shard 0, so every node has the map. The mover may promote it.
 //!
-//! Deliberately absent: everything after birth (`mover`, `host::steer`).
+//! Later changes to the map are made by `mover` and `host::steer`.
 
 use crate::{
     group::Group,
@@ -24,17 +24,17 @@ use crate::{
 use placement::{ClusterMap, Node, NodeId, Placement, ReplicaId, ShardId, place};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-/// Most founders: each of them keeps the map.
+/// Maximum number of initial members, all of which vote in shard 0.
 pub(crate) const VOTERS_MAX: usize = 7;
 
-/// The replica of shard 0 on each founder: numbered in order of node id, the same on every node.
+/// The initial membership of shard 0. Replica ids follow node id order, so every node derives the same ones.
 pub(crate) fn members(founders: &[Node]) -> BTreeMap<u64, Home> {
     let mut nodes: Vec<NodeId> = founders.iter().map(|node| node.id).collect();
     nodes.sort_unstable();
     (1..).zip(nodes.into_iter().map(|node| Home(node.0))).collect()
 }
 
-/// The first map: founders, the place of shard 0, and the places of all others.
+/// The first cluster map: the initial members and the placement of every shard.
 pub(crate) fn first_map(founders: &[Node], shards: u32) -> ClusterMap {
     let members = members(founders);
     let replicas = members
@@ -51,12 +51,12 @@ pub(crate) fn first_map(founders: &[Node], shards: u32) -> ClusterMap {
     };
     let mut map = place::place(&bare, place::Rules::default());
     map.epoch = 1;
-    // All founders run this build, or one that is told to go: nobody else has ever written here.
+    // A new cluster has no old data, and an initial member with an older build stops itself.
     map.steering.cluster_version = versions::NEWEST;
     map
 }
 
-/// Stores the first map whenever this node leads shard 0 and there is none. Ends when there is one.
+/// Proposes the first map whenever this node leads shard 0. Returns once a map exists.
 pub(crate) async fn bear(meta: Arc<Group>, founders: Vec<Node>, shards: u32) {
     let mut leadership = meta.leadership();
     let mut map = meta.replica.map.subscribe();

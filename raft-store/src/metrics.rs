@@ -1,9 +1,9 @@
-//! What an operator can read of the shards of a node: every metric of this crate, with unit and meaning, declared once.
+//! Declares and records all of this crate's metrics.
 //!
-//! Names follow `rushroom_<area>_<thing>_<unit>[_total]`. Labels are few and bounded: a shard's number, an outcome's
-//! code; never an auction or a person.
+//! Names follow `rushroom_<area>_<thing>_<unit>[_total]`. Labels have bounded cardinality, such as a shard number or an
+//! outcome code, and never identify an auction or a user.
 //!
-//! Deliberately absent: exporting. The node installs the recorder and serves `/metrics`.
+//! The node installs the recorder and serves `/metrics`.
 
 use crate::fitness::Unfit;
 use auction::{Reply, goods::Stage};
@@ -76,7 +76,7 @@ const BEAT_LATE: &str = "rushroom_shard_beat_late_ms";
 const HOLDS: &str = "rushroom_shard_holds_total";
 const HURT: &str = "rushroom_wal_hurt_shards";
 
-/// Declares every metric with its unit and meaning. Once per process, after the recorder is installed.
+/// Describes every metric. Call it once per process, after installing the recorder.
 pub fn describe() {
     describe_gauge!(
         MOVES,
@@ -147,7 +147,7 @@ pub fn describe() {
     show();
 }
 
-/// An alert on a counter's rise must see it before it rises; so must a page that shows it.
+/// Initializes series to zero, so that alerts and dashboards see their first increase.
 fn show() {
     for kind in ["add learner", "promote", "hand over", "remove", "settle"] {
         counter!(WORK, "kind" => kind, "outcome" => "done").increment(0);
@@ -341,7 +341,7 @@ fn describe_wal() {
     );
 }
 
-/// A command was answered.
+/// Counts a command's reply by outcome.
 pub fn judged(reply: &Reply) {
     let outcome = match reply {
         Reply::Verdict(verdict) => verdict.outcome.map_or_else(|reason| reason.code(), |()| "accepted"),
@@ -355,7 +355,7 @@ pub fn judged(reply: &Reply) {
     counter!(BIDS, "outcome" => outcome).increment(1);
 }
 
-/// The metrics of one office, looked up once: a leader touches them at every look.
+/// Metric handles of one leader epoch, cached because the leader updates them on every tick.
 pub struct OfOffice {
     lane: Gauge,
     flying: Gauge,
@@ -372,10 +372,10 @@ pub struct OfOffice {
 }
 
 impl OfOffice {
-    /// A replica of this node took office in `shard`; `after` tells how its last one ended.
+    /// Counts a new leader epoch in `shard`. `after` is why the previous one ended.
     pub fn taken(shard: ShardId, after: &'static str) -> Self {
         let shard = shard.0.to_string();
-        // An alert on a counter's rise must see it before it rises.
+        // Initialize the series, so that an alert sees the first increase.
         for other in ["deposed", "failed"] {
             counter!(OFFICES, "shard" => shard.clone(), "after" => other).increment(0);
         }
@@ -396,21 +396,21 @@ impl OfOffice {
         }
     }
 
-    /// What waits and flies now, and all that was ever clamped in the shard.
+    /// Records the queued and in-flight commands, and the shard's total of clamped timestamps.
     pub fn look(&self, waiting: usize, flying: usize, clamped: u64) {
         self.lane.set(waiting as f64);
         self.flying.set(flying as f64);
         self.clamped.absolute(clamped);
     }
 
-    /// The clock now: all that was held in this office, and whether that is too much.
+    /// Records the epoch's total stall time, and whether the stall ratio is over its limit.
     pub fn clock(&self, held_ms: u64, strained: bool) {
         let told = self.held_told.swap(held_ms, Ordering::Relaxed);
         self.held.increment(held_ms.saturating_sub(told));
         self.strained.set(f64::from(u8::from(strained)));
     }
 
-    /// An entry was proposed.
+    /// Records a proposed entry. One without commands counts as a tick entry.
     pub fn proposed(&self, commands: usize) {
         if commands == 0 {
             self.beats.increment(1);
@@ -419,22 +419,22 @@ impl OfOffice {
         }
     }
 
-    /// A beat was proposed this much after its pace wanted it.
+    /// Records how late a tick entry was proposed.
     pub fn beat_late(&self, ms: u64) {
         self.beat_late.record(ms as f64);
     }
 
-    /// So many holds went into an entry.
+    /// Counts the clock stalls logged in an entry.
     pub fn holds(&self, count: usize) {
         self.holds.increment(count as u64);
     }
 
-    /// An entry came back after this long.
+    /// Records an entry's commit latency.
     pub fn committed(&self, trip_ms: f64) {
         self.trip.record(trip_ms);
     }
 
-    /// A close was committed this much after its due stamp.
+    /// Records how long after its deadline a close was committed.
     pub fn close_late(&self, ms: u64) {
         self.late.record(ms as f64);
     }
@@ -448,143 +448,143 @@ impl Drop for OfOffice {
     }
 }
 
-/// A peer's monotonic clock against ours.
+/// Records a peer's monotonic clock rate relative to the local one.
 pub fn rate(node: NodeId, ppm: i64) {
     gauge!(RATE, "node" => node.0.to_string()).set(ppm as f64);
 }
 
-/// This node's wall clock against the median, and how sure that is, both in µs.
+/// Records the local wall clock's offset from the median, and the median's error.
 pub fn wall(off_us: i64, error_us: u64) {
     gauge!(WALL_OFF).set(off_us as f64 / 1e3);
     gauge!(WALL_ERROR).set(error_us as f64 / 1e3);
 }
 
-/// This node's monotonic clock jumped.
+/// Counts a jump of the local monotonic clock.
 pub fn jumped() {
     counter!(JUMPS).increment(1);
 }
 
-/// A leadership goes because the shard's clock stood too much here.
+/// Counts a leadership transferred because of clock stalls.
 pub fn given_up() {
     counter!(GIVEN_UP).increment(1);
 }
 
-/// What the mover has before it.
+/// Records the moves in progress, and the shards that are not yet at their target placement.
 pub fn moving(moves: usize, goals: usize) {
     gauge!(MOVES).set(moves as f64);
     gauge!(GOALS).set(goals as f64);
 }
 
-/// The mover asked a group's leader for something.
+/// Records a step that the mover requested from a group's leader.
 pub fn move_work(kind: &'static str, done: bool, took: std::time::Duration) {
     counter!(WORK, "kind" => kind, "outcome" => if done { "done" } else { "refused" }).increment(1);
     histogram!(WORK_TIME, "kind" => kind).record(took.as_secs_f64());
 }
 
-/// Whether this node leads a shard of the map.
+/// Records whether this node leads a shard.
 pub fn leads(shard: ShardId, leads: bool) {
     gauge!(LEADS, "shard" => shard.0.to_string()).set(f64::from(u8::from(leads)));
 }
 
-/// So many pictures and films are no further than that.
+/// Records the number of unfinished media jobs in `stage`.
 pub fn undone(stage: Stage, count: usize) {
     gauge!(GOODS, "work" => stage.word()).set(count as f64);
 }
 
-/// So many replicas that should be open aren't.
+/// Records the number of assigned replicas that are not open.
 pub fn shut(count: usize) {
     gauge!(SHUT).set(count as f64);
 }
 
-/// A node's replicas lack at most so many entries of the groups led here.
+/// Records a node's maximum replication lag over the groups led here.
 pub fn lag(node: NodeId, entries: u64) {
     gauge!(LAG, "node" => node.0.to_string()).set(entries as f64);
 }
 
-/// What all nodes rely on, and what this build knows.
+/// Records the active cluster version, and the highest that this build supports.
 pub fn versions(cluster: u32, newest: u32) {
     gauge!(CLUSTER_VERSION).set(f64::from(cluster));
     gauge!(NEWEST).set(f64::from(newest));
 }
 
-/// What the map says of the cluster.
+/// Records the cluster map's version, its peer count, and whether moves are paused.
 pub fn map(version: u64, peers: usize, paused: bool) {
     gauge!(MAP_VERSION).set(version as f64);
     gauge!(MAP_PEERS).set(peers as f64);
     gauge!(PAUSED).set(f64::from(u8::from(paused)));
 }
 
-/// A follower opened (+1) or ended (-1).
+/// Records a feed subscription starting (+1) or ending (-1).
 pub fn followers(change: i32) {
     gauge!(FOLLOWERS).increment(f64::from(change));
 }
 
-/// A follower fell behind its buffer and was brought up from the event log.
+/// Counts a feed subscriber that had to catch up from the event log.
 pub fn resync() {
     counter!(RESYNCS).increment(1);
 }
 
-/// So many replicas rest.
+/// Records the number of quiesced replicas.
 pub fn resting(count: u64) {
     gauge!(RESTING).set(count as f64);
 }
 
-/// A replica that rested was woken.
+/// Counts the wake-up of a quiesced replica, by cause.
 pub fn woken(by: &'static str) {
     counter!(WOKEN, "by" => by).increment(1);
 }
 
-/// A replica stood for election.
+/// Counts a campaign.
 pub fn stood() {
     counter!(STOOD).increment(1);
 }
 
-/// A leader said a heartbeat to all its followers.
+/// Counts a round of Raft heartbeats.
 pub fn heartbeat() {
     counter!(HEARTBEATS).increment(1);
 }
 
-/// A leadership goes to the node that the map prefers.
+/// Counts a leadership transfer to the preferred leader.
 pub fn sent_home() {
     counter!(HOME).increment(1);
 }
 
-/// So many other nodes live.
+/// Records the number of live peers.
 pub fn peers_alive(count: usize) {
     gauge!(PEERS).set(count as f64);
 }
 
-/// A reason not to lead is there, or gone.
+/// Records whether a health problem is present.
 pub fn unfit(reason: Unfit, is_so: bool) {
     gauge!(UNFIT, "reason" => reason.code()).set(f64::from(u8::from(is_so)));
 }
 
-/// This node, being unfit, gave a leadership away, or tried to.
+/// Counts an unhealthy node's attempt to transfer a leadership.
 pub fn given_away(done: bool) {
     counter!(GIVEN, "outcome" => if done { "done" } else { "stayed" }).increment(1);
 }
 
-/// A file for the log could not be prepared.
+/// Counts a failure to prepare a WAL segment.
 pub fn unprepared() {
     counter!(UNPREPARED).increment(1);
 }
 
-/// A piece of a snapshot goes out.
+/// Counts the bytes of an outgoing snapshot chunk.
 pub fn snapshot_sent(bytes: usize) {
     counter!(SENT).increment(bytes as u64);
 }
 
-/// A piece of a snapshot came in.
+/// Counts the bytes of an incoming snapshot chunk.
 pub fn snapshot_received(bytes: usize) {
     counter!(RECEIVED).increment(bytes as u64);
 }
 
-/// A transfer goes on where one before it broke off.
+/// Counts a resumed snapshot transfer.
 pub fn snapshot_resumed() {
     counter!(RESUMED).increment(1);
 }
 
-/// A transfer broke off.
+/// Counts a failed snapshot transfer.
 pub fn snapshot_broken() {
     counter!(BROKEN).increment(1);
 }
@@ -594,65 +594,65 @@ pub fn log_memory(bytes: u64) {
     gauge!(LOG_MEMORY).set(bytes as f64);
 }
 
-/// So many settled auctions lie on this node's disk, in so many bytes.
+/// Records the number and total size of this node's cold auctions.
 pub fn cold(auctions: u64, bytes: u64) {
     gauge!(COLD).set(auctions as f64);
     gauge!(COLD_BYTES).set(bytes as f64);
-    // What never happened is told as well: a panel that is empty says nothing.
+    // Initialize the counters, so that dashboards show zero instead of no data.
     for never in [PAGED_OUT, COLD_READS, COLD_FAILED, COLD_DAMAGED] {
         counter!(never).increment(0);
     }
 }
 
-/// Settled auctions left memory.
+/// Counts auctions paged out to the cold store.
 pub fn cold_paged_out(auctions: usize) {
     counter!(PAGED_OUT).increment(auctions as u64);
 }
 
-/// Somebody asked for what isn't in memory.
+/// Counts a read of a cold auction.
 pub fn cold_read() {
     counter!(COLD_READS).increment(1);
 }
 
-/// Settled auctions couldn't be written, and stay in memory.
+/// Counts a failed page-out, after which the auctions stay in memory.
 pub fn cold_failed() {
     counter!(COLD_FAILED).increment(1);
 }
 
-/// A record of a settled auction isn't what was written.
+/// Counts a corrupt cold record.
 pub fn cold_damaged() {
     counter!(COLD_DAMAGED).increment(1);
 }
 
-/// One fdatasync of the log took `seconds` for `records` and `bytes`.
+/// Records the duration and batch size of one WAL fdatasync.
 pub fn fsync(seconds: f64, records: usize, bytes: u64) {
     histogram!(FSYNC).record(seconds);
     histogram!(BATCH).record(records as f64);
     counter!(FSYNCED).increment(bytes);
 }
 
-/// For how long the disk has had the batch in hand.
+/// Records the age of the WAL batch in progress.
 pub fn stalled(seconds: f64) {
     gauge!(STALLED).set(seconds);
 }
 
-/// So many segment files.
+/// Records the number of WAL segments.
 pub fn segments(count: usize) {
     gauge!(SEGMENTS).set(count as f64);
 }
 
-/// So many bytes are free, and so hard it presses (see `wal::Pressure`).
+/// Records the WAL disk's free bytes and its `wal::Pressure` level.
 pub fn disk(free: u64, pressure: u8) {
     gauge!(FREE).set(free as f64);
     gauge!(PRESSURE).set(f64::from(pressure));
 }
 
-/// A torn end of the log was cut.
+/// Counts a torn WAL tail that recovery truncated.
 pub fn cut() {
     counter!(CUTS).increment(1);
 }
 
-/// So many groups are hurt.
+/// Records the number of groups with corrupt WAL records.
 pub fn hurt(count: usize) {
     gauge!(HURT).set(count as f64);
 }

@@ -1,19 +1,18 @@
-//! The mover's task: at the node that leads shard 0 it looks, decides, stores, and only then has things done.
+//! The placement reconciler (mover), which runs on the leader of shard 0: observes, decides, stores the map, then acts.
 //!
 //! ```text
-//!   look at every node --> placement::mover::decide --> store the map (compare-and-set, this term) --> work, side by side
-//!        ^------------------------------- a pause: short while something moves ----------------------------'
+//!   poll every node --> placement::mover::decide --> store the map (compare-and-set, this term) --> run steps
+//!        ^------------------------------- sleep, briefly while moves are in progress -----------------------'
 //! ```
 //!
 //! Its only state is `Timers`, which a new leader restarts from zero: a grace period that is too long is safer than replacing
 //! a node that only the previous leader could not reach.
 //!
-//! Whoever led shard 0 when it was cut off, and was frozen or heard nothing since, still believes to lead it when it is back:
-//! its map is of then, and its look is of now. By that map every replica that came meanwhile is a stranger, to be sent away.
-//! So nothing is done before a majority has said, *after* the look, that this leader leads and that its map is the newest:
-//! the map's own write says so, and where none is to be written a read is asked for.
+//! A partitioned or frozen leader of shard 0 may return still believing that it leads. It would compare its stale map
+//! with fresh node reports, and remove every replica added since. So it acts only after a quorum confirms, *after* the
+//! poll, that it leads and that its map is current. Writing the map proves that; without a write it uses `ReadIndex`.
 //!
-//! Deliberately absent: decisions (`placement::mover`), openraft (`membership`).
+//! `placement::mover` makes the decisions, and `membership` executes the steps.
 
 use crate::{
     group::Group,
@@ -34,12 +33,12 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// How often it looks.
+/// The mover's poll intervals.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
-    /// While something moves.
+    /// While moves are pending or in progress.
     pub busy: Duration,
-    /// Otherwise.
+    /// At all other times.
     pub idle: Duration,
 }
 
@@ -52,10 +51,10 @@ impl Default for Pace {
     }
 }
 
-/// What moves wait for, by the mover's last look.
+/// What blocked each shard move at the last poll.
 pub(crate) type Waits = BTreeMap<ShardId, String>;
 
-/// How long a majority may take to say that this node leads shard 0.
+/// Timeout for confirming the leadership of shard 0 with a quorum.
 const CONFIRM_PATIENCE: Duration = Duration::from_secs(1);
 
 /// What the mover measures across polls while it leads.
@@ -98,7 +97,7 @@ pub(crate) async fn run(meta: Arc<Group>, crew: Crew, limits: Limits, pace: Pace
     }
 }
 
-/// One look and what comes of it. True: something was done.
+/// One reconciliation pass. Returns whether it attempted any change.
 async fn step(
     meta: &Group,
     crew: &Crew,
@@ -129,7 +128,7 @@ async fn step(
         };
         match meta.decree(term, Payload::Meta(command)).await {
             Ok(Answer::Meta { stored: true, .. }) => {}
-            // Somebody else changed the map, or leads: what was decided is out of date.
+            // The map or the leader changed, so the decision is stale.
             Ok(_) | Err(_) => return true,
         }
         decision
@@ -160,7 +159,7 @@ async fn step(
     acted
 }
 
-/// Whether this node leads shard 0, and `map` is what a majority has now.
+/// Confirms with `ReadIndex` that this node leads shard 0 and that `map` is current.
 async fn is_newest(meta: &Group, map: &ClusterMap) -> bool {
     meta.up().await;
     if meta.read_index(CONFIRM_PATIENCE).await.is_err() {
@@ -189,7 +188,7 @@ fn facts(
             facts.knows.insert(node, looked.version);
             facts.seats.insert(node, looked.seats);
             for (shard, led) in looked.led {
-                // Two may believe to lead for a moment; the older one's work is refused by its group.
+                // Two nodes may briefly both claim to lead. The group rejects steps sent to the stale one.
                 members.insert(shard, led.members);
                 facts.groups.insert(shard, led.facts);
             }
@@ -200,7 +199,7 @@ fn facts(
     (facts, members)
 }
 
-/// Wall time: for people, for scheduled starts, and for the expiry of overrides.
+/// Local Unix time, for audit entries, scheduled starts and the expiry of overrides.
 pub(crate) fn wall_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)

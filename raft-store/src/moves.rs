@@ -1,14 +1,14 @@
-//! What nodes say to each other about moves: looks, work, and maps to store.
+//! Client and server of the `Moves` gRPC service: node status, membership steps and cluster map writes.
 //!
 //! ```text
-//!   mover (meta's leader) --Look--> every node:   open replicas, groups that it leads
-//!                         --Do----> a leader:     one change of its group
-//!   an operator's node    --Store-> meta's leader: a map, by compare-and-set
+//!   mover (leader of shard 0) --Look--> every node:         its open replicas, and the groups that it leads
+//!                             --Do----> a group's leader:   one membership change or leadership transfer
+//!   an operator's node        --Store-> leader of shard 0:  a new map, by compare-and-set
 //! ```
 //!
-//! `Here` is this node's own answer to all three, so that the mover asks itself and others in the same words.
+//! `Here` handles all three locally, so callers treat this node like any other.
 //!
-//! Deliberately absent: trust. Who may connect is the listener's business, and nothing here acts without a majority.
+//! The listener authenticates peers. Every change needs a quorum.
 
 mod admission;
 
@@ -28,47 +28,47 @@ use proto::cluster::v1::{self as pb, do_request::Work as PbWork, moves_client::M
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tonic::{Request, Response, Status};
 
-/// Longest map between nodes.
+/// Maximum message size, which bounds the encoded map.
 const MAP_MAX: usize = 16 * 1024 * 1024;
-/// A node that doesn't answer a look within this doesn't answer.
+/// A node that does not respond to `Look` within this time counts as unreachable.
 const LOOK_PATIENCE: Duration = Duration::from_secs(1);
-/// Work waits for a majority.
+/// Timeout of `Do` and `Store`, which wait for a quorum.
 const WORK_PATIENCE: Duration = Duration::from_secs(8);
 
-/// One node's answer to a look.
+/// A node's status report.
 #[derive(Default)]
 pub(crate) struct Looked {
     pub(crate) version: u64,
     pub(crate) seats: BTreeMap<ShardId, ReplicaId>,
     pub(crate) led: BTreeMap<ShardId, Led>,
-    /// The newest cluster version that the node's build knows.
+    /// The highest cluster version that the node's build supports.
     pub(crate) newest: u32,
     pub(crate) build: String,
     /// Term and index of the newest log entry of each open replica.
     pub(crate) tails: BTreeMap<ShardId, (u64, u64)>,
-    /// Replicas whose logs lie there closed, and their tails: they answer nobody, and may have what no open one has.
+    /// Closed replicas and their last term and index. They serve no RPCs, but may have the newest entries.
     pub(crate) closed: BTreeMap<ShardId, (ReplicaId, (u64, u64))>,
 }
 
 /// Why a map wasn't stored.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum NotStored {
-    /// This node doesn't lead shard 0; perhaps that one does.
+    /// The node does not lead shard 0. Carries a leader hint.
     NotLeader(Option<NodeId>),
-    /// Another change came first.
+    /// The compare-and-set lost to another change.
     Stale,
-    /// It may be stored, or may not.
+    /// The map may or may not have been stored.
     Unknown(String),
 }
 
-/// This node, asked about its replicas.
+/// The local handler of `Moves` requests.
 pub(crate) trait Here: Send + Sync + 'static {
     fn look(&self) -> Looked;
     fn work(&self, shard: ShardId, work: Work, seen: Option<LogId>) -> BoxFuture<'static, Result<(), String>>;
     fn store(&self, expected: u64, map: ClusterMap) -> BoxFuture<'static, Result<(), NotStored>>;
 }
 
-/// This node and the others, asked alike.
+/// A `Moves` client for any node. Requests to this node are direct calls.
 #[derive(Clone)]
 pub(crate) struct Crew {
     pub(crate) me: NodeId,
@@ -98,7 +98,7 @@ impl Crew {
         looked_from(node, answer.into_inner()).ok()
     }
 
-    /// Looks at all of them at once: what each says, or that it doesn't answer.
+    /// Polls the nodes concurrently. An unreachable node maps to `None`.
     pub(crate) async fn looks(&self, nodes: impl Iterator<Item = NodeId>) -> BTreeMap<NodeId, Option<Looked>> {
         join_all(nodes.map(|node| async move { (node, self.look(node).await) }))
             .await
@@ -152,7 +152,7 @@ impl Crew {
     }
 }
 
-/// The service that `node` mounts.
+/// The `Moves` gRPC service, mounted by `node`.
 #[derive(Clone)]
 pub struct MovesService {
     pub(crate) here: Arc<dyn Here>,

@@ -1,20 +1,18 @@
-//! openraft's way to another replica, over `peers`.
+//! openraft's network layer: the Raft RPC client, on top of the shared streams in `peers` and the encoding in `wire`.
 //!
-//! Appends are pipelined: up to `append_window` requests are on their way at once, and answers come in the order of the
-//! requests, since one stream carries them and the follower's `stream_append` answers in order. One such run is a
-//! *session*; its number tells the follower that a new run begins, so that stragglers of an older one are not mixed in.
+//! Appends are pipelined, with up to `append_window` in flight. Responses arrive in request order, because one stream
+//! carries them and the follower's `stream_append` keeps the order. Each pipeline is a numbered *session*, so that the
+//! follower does not mix in late requests of an older one.
 //!
-//! openraft says every commit at once, in a request without entries. Under load the next entry is a moment behind and says it
-//! too: so word of a commit alone waits `COMMIT_REST` for company, and is dropped when company comes. That is half of all
-//! requests, answers, and turns of the group on three nodes.
+//! openraft announces each commit at once in an empty append. Under load the next entry follows closely with the same
+//! commit index. So an empty append is delayed by `COMMIT_REST`, and dropped if an entry comes first. That halves the
+//! requests, responses and group wake-ups on three nodes.
 //!
-//! A snapshot goes on a stream of its own, piece by piece from its file, at the node's pace (`snapshot::pace`). The peer is
-//! asked first how much of the same snapshot it has, so a transfer that broke off goes on where it was.
+//! A snapshot is streamed from its file in chunks, on its own stream, under the node's rate limit (`snapshot::pace`).
+//! The sender first queries how much the peer already has, so an interrupted transfer resumes.
 //!
-//! Whatever goes wrong on the way is `Unreachable`: openraft then waits its backoff. In particular a pre-vote that can't be
-//! asked is not granted.
-//!
-//! Deliberately absent: the frames (`wire`), the streams (`peers`).
+//! Every transport error maps to `Unreachable`, which makes openraft back off. In particular, a pre-vote that cannot be
+//! delivered is not granted.
 
 use crate::{
     codec::BadWire,
@@ -60,19 +58,19 @@ use tokio::{
 };
 use tokio_stream::wrappers::ReceiverStream;
 
-/// How long word of a commit waits for an entry to go with. A follower's feed is as much later where nothing follows.
+/// How long a commit notification waits to piggyback on an entry. Without one, a follower's feed lags by this much.
 const COMMIT_REST: Duration = Duration::from_millis(2);
 
-/// Makes the ways from one group to its other replicas.
+/// Creates the clients from one group to its other replicas.
 #[derive(Clone)]
 pub(crate) struct Network {
     pub(crate) peers: Arc<Peers>,
     pub(crate) group: u32,
-    /// A group that says anything is awake.
+    /// Every outgoing message wakes the group.
     pub(crate) rest: Arc<Rest>,
-    /// What snapshots leave out.
+    /// Cold records, which are sent along with a snapshot because it does not contain them.
     pub(crate) cold: Arc<ColdStore>,
-    /// What is known of the others' logs already.
+    /// Log positions from granted votes.
     pub(crate) grants: Arc<Grants>,
 }
 
@@ -107,7 +105,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-/// The way to one replica.
+/// The RPC client for one remote replica.
 pub(crate) struct Way {
     peers: Arc<Peers>,
     group: u32,
@@ -139,12 +137,12 @@ impl From<CallError> for RPCError<TypeConfig> {
     }
 }
 
-/// Numbers of append sessions, over all groups.
+/// The next append session number, shared by all groups.
 static SESSION: AtomicU64 = AtomicU64::new(1);
 
 impl Way {
-    /// A group that says anything is awake; but what is said to a node that is held for lost nobody hears. openraft says it
-    /// again and again where a replica there lacks an entry: the shard would never rest until that machine is back.
+    /// Wakes the group, unless the message is for a lost node. openraft keeps retrying a replica that lacks entries,
+    /// which would prevent quiescence until that node returns.
     fn stir(&self) {
         if !self.peers.is_gone(self.node) {
             self.rest.stir();
@@ -162,7 +160,7 @@ impl Way {
             .await
     }
 
-    /// What a refused vote says of our log.
+    /// Records how the logs compare, from a rejected vote.
     fn learn(&self, asked: &VoteRequest<TypeConfig>, response: &VoteResponse<TypeConfig>) {
         if response.vote_granted {
             return;
@@ -171,18 +169,19 @@ impl Way {
             self.rest.found(Log::Shorter);
         } else if response.last_log_id < asked.last_log_id && response.vote.leader_id.term >= asked.vote.leader_id.term
         {
-            // It isn't a leader's lease that stands against us, but a vote that can't win.
+            // The rejection is due to a vote for a candidate that cannot win, not to a leader lease.
             self.rest.found(Log::Longer);
             self.peers.news().notify_one();
         }
     }
 
-    /// The last of these entries, if the peer is known to have them all: a new leader's search for where their logs part.
+    /// The request's last entry, if the peer's vote showed that it has them all. This short-circuits a new leader's
+    /// probes.
     fn known(&self, request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
         self.grants.last_known(self.target, request, Instant::now())
     }
 
-    /// Sends what the peer hasn't got yet, and waits until it is installed there.
+    /// Sends the part of a snapshot that the peer lacks, and waits until it is installed.
     async fn send_snapshot(&self, vote: Vote, meta: &SnapshotMeta, stored: Arc<Stored>) -> Result<Vote, CallError> {
         self.stir();
         let patience = self.peers.options().snapshot_rpc;
@@ -225,7 +224,7 @@ impl Way {
         wire::vote_from(reply.vote).map_err(|error| CallError::Refused(error.to_string()))
     }
 
-    /// Reads piece by piece, in turn with all other transfers of this node.
+    /// Streams the missing cold records and then the snapshot file, under the rate limit shared by all transfers.
     async fn feed(
         &self,
         head: pb::SnapshotHead,
@@ -319,7 +318,7 @@ impl RaftNetworkV2<TypeConfig> for Way {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         if self.class == Class::Control {
-            // A heartbeat: one question, one answer.
+            // Heartbeats are not pipelined.
             return openraft::network::stream_append_sequential(self, input, option);
         }
         let pipeline = Pipeline {
@@ -332,7 +331,7 @@ impl RaftNetworkV2<TypeConfig> for Way {
         let answers = stream::unfold(Some(pipeline), |pipeline| async move {
             let mut pipeline = pipeline?;
             let answer = pipeline.next().await?;
-            // After an error, or a conflict, openraft begins a new session.
+            // After an error or a conflict, openraft starts a new session.
             let goes_on = matches!(answer, Ok(Ok(_)));
             Some((answer, goes_on.then_some(pipeline)))
         });
@@ -396,7 +395,7 @@ impl RaftNetworkV2<TypeConfig> for Way {
 
     fn backoff(&self) -> Option<Backoff> {
         let options = self.peers.options();
-        // A snapshot that the other side has no room for isn't offered thirty times a second.
+        // A longer backoff avoids offering a snapshot thirty times a second to a peer without space for it.
         let pause = match self.class {
             Class::Snapshot => options.snapshot_backoff,
             Class::Control | Class::Append => options.backoff,
@@ -405,33 +404,33 @@ impl RaftNetworkV2<TypeConfig> for Way {
     }
 }
 
-/// One run of pipelined appends.
+/// One session of pipelined appends.
 struct Pipeline<'s, S> {
     way: &'s Way,
     session: u64,
-    /// `None`: there are no more requests.
+    /// `None` once the request stream has ended.
     input: Option<S>,
     flying: VecDeque<Calling>,
     resting: Resting,
 }
 
-/// Word of a commit alone, and when it goes if no entry comes that says it too.
+/// A delayed commit notification (an empty append), and the time to send it unless an entry replaces it.
 #[derive(Default)]
 struct Resting(Option<(AppendEntriesRequest<TypeConfig>, Instant)>);
 
 impl Resting {
-    /// A request came: it is given back if it is to be sent now.
+    /// Returns the request if it must be sent now, and otherwise holds it back.
     fn take_in(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         now: Instant,
     ) -> Option<AppendEntriesRequest<TypeConfig>> {
         if !request.entries.is_empty() {
-            // It knows of every commit that rested.
+            // Its commit index supersedes the delayed notification.
             self.0 = None;
             return Some(request);
         }
-        // Newer word waits no longer than the word that it replaces.
+        // A newer notification keeps the deadline of the one that it replaces.
         let until = self.until().unwrap_or(now + COMMIT_REST);
         self.0 = Some((request, until));
         None
@@ -450,7 +449,7 @@ impl<S> Pipeline<'_, S>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
 {
-    /// The next answer, in order; sends what is to be sent meanwhile.
+    /// Returns the next response in order, and sends requests while it waits.
     async fn next(&mut self) -> Option<Rpc<StreamAppendResult<TypeConfig>>> {
         loop {
             let Pipeline {
@@ -505,7 +504,7 @@ async fn sleep_until(when: Option<Instant>) {
     }
 }
 
-/// The answer to the oldest request; `None` at once if there is none.
+/// The response to the oldest request, or `None` at once if none is in flight.
 async fn answered(flying: &mut VecDeque<Calling>) -> Option<Result<response::Body, CallError>> {
     Some(flying.front_mut()?.answer().await)
 }
@@ -531,7 +530,7 @@ mod tests {
     use crate::types::{LeaderId, LogEntry, LogId, LogPayload};
     use openraft::vote::RaftLeaderId as _;
 
-    /// The ways of group 1.
+    /// The network of group 1.
     fn network(peers: Arc<Peers>) -> Network {
         let woken = tokio::sync::watch::Sender::new(0);
         Network {
@@ -543,7 +542,7 @@ mod tests {
         }
     }
 
-    /// What comes is sent at once, rests, or is dropped for what says more.
+    /// Entries are sent at once. A commit notification is delayed, and dropped if a later request supersedes it.
     #[test]
     fn word_of_a_commit_waits_for_company() {
         let leader_id = LeaderId::new(1, 1);
@@ -579,12 +578,12 @@ mod tests {
         assert!(resting.leave().is_none(), "what rested was said by what came");
     }
 
-    /// openraft's default grants a pre-vote that nobody was asked for: a node that is cut off would then stand again and
-    /// again, and unseat a good leader when it comes back.
+    /// openraft's default grants a pre-vote without sending it. A partitioned node would then campaign repeatedly, and
+    /// depose a healthy leader on its return.
     #[tokio::test]
     async fn what_cannot_be_asked_is_not_granted() {
         let peers = Arc::new(Peers::new(RaftOptions::default(), crate::Dial::default()));
-        // A port that was ours a moment ago: nobody listens there.
+        // A port that was just released, so nothing listens on it.
         let free = std::net::TcpListener::bind("127.0.0.1:0")
             .unwrap()
             .local_addr()
@@ -623,7 +622,7 @@ mod tests {
         }
     }
 
-    /// All up to its entry matches.
+    /// A response that acknowledges the request's last entry.
     fn matched(asked: &pb::Request) -> pb::Response {
         let Some(request::Body::Append(append)) = asked.body.clone() else {
             panic!("no append: {asked:?}")
@@ -636,8 +635,8 @@ mod tests {
         }
     }
 
-    /// So many appends to a follower that says nothing until it has as many as may be on their way: how many calls each frame
-    /// carries to it. It then answers the newest first, and openraft is told in order all the same.
+    /// Sends `appends` to a follower that responds only once the window is full, newest first. Checks the number of
+    /// calls per frame, and that openraft still gets the responses in order.
     async fn check(window: usize, appends: u64, sizes: &[usize]) {
         let what = format!("{appends} appends, a window of {window}");
         let options = RaftOptions {
@@ -673,7 +672,7 @@ mod tests {
 
     #[tokio::test]
     async fn appends_to_a_slow_follower_fly_together_and_are_answered_in_order() {
-        // What opens the link goes alone.
+        // The call that opens the link is sent alone.
         check(1, 3, &[1, 1, 1]).await;
         check(2, 3, &[1, 1, 1]).await;
         check(4, 4, &[1, 3]).await;

@@ -1,4 +1,4 @@
-//! What a host is told at its start: plain data, each number with its unit and reason.
+//! Configuration of a `Host`.
 
 use crate::{
     clock::{self, lanes},
@@ -10,40 +10,40 @@ use auction::Limits;
 use placement::{Node, NodeId};
 use std::{path::PathBuf, time::Duration};
 
-/// All that `Host::open` needs to know.
+/// The arguments of `Host::open`.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// This node.
+    /// This node's id.
     pub node: NodeId,
-    /// Where its log, its snapshots and its lock lie. Made if absent; one process at a time.
+    /// The data directory. It is created if missing, and locked against other processes.
     pub dir: PathBuf,
-    /// Number of auction shards, fixed when the cluster is born.
+    /// Number of auction shards, fixed at bootstrap.
     pub shards: u32,
-    /// The nodes that the cluster is born with; the same list on each of them, and none on one that joins later.
+    /// The cluster's initial members. The list is the same on each of them, and empty on a node that joins later.
     pub founders: Vec<Node>,
-    /// The log on disk.
+    /// The write-ahead log.
     pub wal: wal::Options,
-    /// When the log's disk counts as stalled.
+    /// Thresholds for detecting a stalled WAL disk.
     pub stall: StallOptions,
     /// Elections, heartbeats, compaction.
     pub raft: RaftOptions,
     /// The shards' clocks.
     pub clock: clock::Options,
-    /// This node's own two clocks.
+    /// This node's monotonic and wall clocks.
     pub time: clock::Time,
-    /// How nodes compare theirs.
+    /// Clock skew detection.
     pub compare: clock::compare::Options,
-    /// The shards' lanes.
+    /// The shards' command queues.
     pub lanes: lanes::Options,
-    /// What a shard remembers.
+    /// Limits of the state machine.
     pub limits: Limits,
-    /// How replicas move.
+    /// Limits on replica moves.
     pub moves: placement::mover::Limits,
-    /// How often the mover looks.
+    /// The mover's poll intervals.
     pub pace: crate::mover::Pace,
-    /// The replica of shard 0 by which this node joined, if it is no founder. Told once; the log remembers it.
+    /// The shard 0 replica id that this node got by joining. Needed only on the first start; the WAL stores it.
     pub joined: Option<placement::ReplicaId>,
-    /// How other nodes are reached.
+    /// The connector for peer connections.
     pub dial: Dial,
 }
 
@@ -73,75 +73,75 @@ impl Default for Options {
 /// Elections, heartbeats, deadlines, compaction of each group.
 #[derive(Clone, Debug)]
 pub struct RaftOptions {
-    /// Pace of a node's pulse, and of a leader's heartbeats while they are due.
+    /// Interval of node heartbeats, and minimum interval of a group's Raft heartbeats.
     pub heartbeat: Duration,
-    /// Half of it lies between two in the order of succession.
+    /// Followers campaign in succession order, half of this apart.
     pub election_min: Duration,
-    /// The silence after which a follower stands; a leader's lease, and a node's.
+    /// The election timeout. Also the duration of leader leases and node leases.
     pub election_max: Duration,
-    /// A shard with nothing to do rests after so long. Zero: never.
+    /// Idle time after which a shard quiesces. Zero disables quiescence.
     pub rest_after: Duration,
-    /// A leadership that isn't where the map wants it goes there when that node has lived for so long and nothing is to do.
+    /// How long the preferred node must have been alive before an idle shard's leadership returns to it.
     pub home_after: Duration,
-    /// A shard with a scheduled start is awake so long before it.
+    /// How long before a scheduled start a quiesced shard wakes.
     pub wake_ahead: Duration,
-    /// Most elections, and most heartbeats to whoever came back, that a node begins at one look (half a `heartbeat`): a lost
-    /// machine's shards are inherited in a row, not in a heap. With 128 shards on three nodes a survivor inherits about 21, all of
-    /// them at one look: 64 spread them only where a lost machine led some hundred.
+    /// Maximum elections, and maximum heartbeats to returning nodes, that a node starts per tick (half a `heartbeat`).
+    /// With 128 shards on three nodes a survivor takes over about 21, all in one tick. The default of 64 spreads out
+    /// a failover only if the failed node led hundreds.
     pub at_once: usize,
-    /// Ask before standing, so that a node that comes back from a cut doesn't unseat a good leader.
+    /// Enables Pre-Vote, so that a node returning from a partition does not depose a healthy leader.
     pub pre_vote: bool,
-    /// A connection, a vote or a heartbeat that takes longer has failed.
+    /// Timeout for connecting, votes and heartbeats.
     pub rpc: Duration,
-    /// One answer of a pipelined append that takes longer has failed. It waits for the follower's disk: longer than `rpc`,
-    /// or a slow fsync makes everything be sent again.
+    /// Timeout for one response to a pipelined append. It includes the follower's fsync, so it must exceed `rpc`, or a
+    /// slow fsync causes the whole window to be resent.
     pub append_rpc: Duration,
-    /// A snapshot transfer that makes no progress for so long has failed. The next one goes on where it was.
+    /// A snapshot transfer fails after this long without progress. The next attempt resumes it.
     pub snapshot_rpc: Duration,
-    /// Wait before a snapshot that couldn't be sent is sent again.
+    /// Backoff after a failed snapshot transfer.
     pub snapshot_backoff: Duration,
-    /// All snapshots that this node sends, together, in bytes a second. 0: no limit.
+    /// Rate limit for all outgoing snapshots together. 0 disables it.
     pub snapshot_bytes_per_s: u64,
-    /// Bytes of a snapshot in one message.
+    /// Snapshot chunk size in bytes.
     pub snapshot_piece: usize,
-    /// Wait before an unreachable peer is tried again.
+    /// Backoff before retrying an unreachable peer.
     pub backoff: Duration,
-    /// A group makes a snapshot when its log grew by so many bytes since the last …
+    /// Log growth since the last snapshot that triggers a new one.
     pub snapshot_bytes: u64,
-    /// … or when so much time passed and anything was logged at all.
+    /// Snapshot age that triggers a new one, if anything was logged since.
     pub snapshot_age: Duration,
-    /// A settled auction leaves memory so long after it settled. Zero: never.
+    /// Delay before a final auction is paged out to disk. Zero disables paging.
     pub cold_after: Duration,
-    /// So many bytes of log stay behind a snapshot, for followers that lag a little.
+    /// Log kept behind a snapshot, so that slightly lagging followers need no snapshot transfer.
     pub keep_bytes: u64,
     /// Memory for the logs of all groups together. Above it, the largest logs are compacted early.
     pub log_memory_bytes: u64,
     /// Memory for decoded cold auctions, divided equally among the groups.
     pub cold_cache_bytes: u64,
-    /// Entries in one append to a follower.
+    /// Maximum entries per append.
     pub append_entries_max: u64,
-    /// Bytes of entries in one append to a follower (one entry always goes).
+    /// Maximum bytes per append. An append always carries at least one entry.
     pub append_bytes_max: usize,
-    /// Appends to one follower that wait for their answer.
+    /// Maximum appends in flight to one follower.
     pub append_window: usize,
-    /// Frames that wait for one stream to one peer.
+    /// Capacity in frames of each outgoing stream to a peer.
     pub link_queue: usize,
-    /// A connection for the log on which nothing was said for so long, or for twice as long at most, is let go.
+    /// Idle timeout of a replication connection. It closes after one to two of these periods.
     pub link_rest: Duration,
-    /// Calls that wait inside one group.
+    /// Capacity of each group's openraft request queue.
     pub group_queue: u64,
 }
 
 impl RaftOptions {
-    /// A machine that falls silent while every shard rests, and none is wanted, is held for lost within this by every other:
-    /// three of the pauses that it announced, the look that comes a pause later at most, and a silence more at a node that
-    /// another's finding it out wakes just before, since who is awake counts from there.
+    /// Worst-case time to detect a silent node failure in a quiesced cluster: three announced heartbeat intervals, one
+    /// more until the next tick, and one lease. The lease covers a node that a peer's detection wakes just before its
+    /// own, because waking restarts the timeout.
     #[must_use]
     pub fn lost_at_rest(&self) -> Duration {
         crate::pulse::calm_pause(self) + crate::pulse::lives::patience_at_rest(self) + self.election_max
     }
 
-    /// The same from the moment at which somebody wants a shard that it leads: a silence, and the look after it.
+    /// Worst-case detection time from the first request for a shard that the failed node led: one lease and one tick.
     #[must_use]
     pub fn lost_when_wanted(&self) -> Duration {
         self.election_max + self.heartbeat / 2

@@ -1,4 +1,4 @@
-//! The wires to other nodes: one stream per peer and class, shared by all groups.
+//! The multiplexed peer transport: one gRPC stream (link) per peer and traffic class, shared by all groups.
 //!
 //! ```text
 //!   group 3 --call--.                                             .--> group 3
@@ -6,18 +6,18 @@
 //!   group 4 --call--'        ^--------- Responses{...} <----------'
 //! ```
 //!
-//! A link dials when there is something to say. While it is down its calls fail at once as unreachable, and openraft waits
-//! its backoff: nothing is queued for a peer that isn't there. What waits for one stream is put into one message, so that
-//! the heartbeats of all groups to one node cost about one frame. The log's link is let go when nothing was said on it for
-//! `link_rest`: where all shards rest, a third of what the wires cost is keeping such connections alive.
+//! A link connects on its first call. While it is down, calls fail fast as unreachable and openraft backs off, so
+//! nothing accumulates for a dead peer. Queued calls are batched into one message, so all groups' heartbeats to a node
+//! cost about one frame. The append link closes after `link_rest` without traffic, because its keepalives would be a
+//! third of a quiesced cluster's network cost.
 //!
-//! Pulses (`pulse`) go one way, on a stream of their own: what can't be sent is dropped, since only the newest counts. When
-//! it ends it is dialled again at once, and soon again if that tells nothing: a process that is killed closes its sockets one
-//! after another, and the first dial may still meet an end that is about to go. If nobody listens there, that is told.
+//! Node heartbeats (`pulse`) use a separate one-way stream. They are dropped if they cannot be sent, because only the
+//! latest matters. When that stream ends it reconnects at once and then with a short backoff: a killed process closes
+//! its sockets one by one, so the first attempt may still reach its listener. A refused connection is reported to the
+//! failure detector.
 //!
-//! Every call has a deadline of its own; an answer that comes later is dropped.
-//!
-//! Deliberately absent: retries (openraft's), encryption (`dial`'s).
+//! Each call has its own deadline, and a late response is dropped. openraft does the retries, and `dial` the
+//! encryption.
 
 use crate::{dial::Dial, options::RaftOptions, snapshot::pace::Pace};
 use parking_lot::{Mutex, RwLock};
@@ -33,32 +33,32 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming, transport::Channel};
 
-/// Pulses that wait for one peer: more would be stale.
+/// Capacity of a peer's heartbeat queue. Older heartbeats would be stale.
 const PULSES_MAX: usize = 8;
-/// First pause before a peer is dialled again; twice as long each time.
+/// Initial reconnect backoff, which doubles on each attempt.
 const REDIAL_MIN: Duration = Duration::from_millis(2);
 
-/// What shares a stream.
+/// A traffic class. Each has its own connection to a peer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) enum Class {
-    /// Votes, heartbeats, hand-overs: small, and urgent.
+    /// Votes, heartbeats and leadership transfers, which are small and urgent.
     Control,
-    /// The log.
+    /// Log replication.
     Append,
-    /// Snapshots: one stream each, never a link.
+    /// Snapshots. Each transfer has its own stream instead of a link.
     Snapshot,
 }
 
-/// Why a call has no answer.
+/// Why a call failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum CallError {
-    /// No way to the node, or none that works.
+    /// There is no working connection to the node.
     #[error("unreachable: {0}")]
     Unreachable(String),
-    /// The node was asked, and said nothing in time.
+    /// The call timed out.
     #[error("no answer within {0:?}")]
     Late(Duration),
-    /// The node doesn't serve this replica.
+    /// The node rejected the call, for example because it does not host the replica.
     #[error("refused: {0}")]
     Refused(String),
 }
@@ -70,7 +70,7 @@ struct Call {
     answer: oneshot::Sender<Answer>,
 }
 
-/// A call that is on its way.
+/// A call in flight.
 pub(crate) struct Calling {
     answer: oneshot::Receiver<Answer>,
     deadline: tokio::time::Instant,
@@ -78,7 +78,7 @@ pub(crate) struct Calling {
 }
 
 impl Calling {
-    /// Waits for the answer, until the deadline. Cancel-safe.
+    /// Waits for the response until the deadline. Cancel-safe.
     pub(crate) async fn answer(&mut self) -> Answer {
         match tokio::time::timeout_at(self.deadline, &mut self.answer).await {
             Ok(Ok(answer)) => answer,
@@ -88,19 +88,19 @@ impl Calling {
     }
 }
 
-/// All peers of this node.
+/// This node's connections to all peers.
 pub(crate) struct Peers {
     options: RaftOptions,
     dial: Dial,
-    /// Of all snapshots that this node sends.
+    /// The rate limiter for all outgoing snapshots.
     pub(crate) pace: Pace,
     addresses: RwLock<BTreeMap<NodeId, String>>,
     links: Mutex<BTreeMap<(NodeId, Class), mpsc::Sender<Call>>>,
     pulses: Mutex<BTreeMap<NodeId, mpsc::Sender<NodePulse>>>,
     channels: Mutex<HashMap<(NodeId, Class), (String, Channel)>>,
-    /// Nodes at whose address nobody listens, since this was last taken.
+    /// Nodes that refused a connection since the last `take_refused`.
     refused: Mutex<BTreeSet<NodeId>>,
-    /// Nodes that are held for lost.
+    /// Nodes that the failure detector considers lost.
     gone: RwLock<BTreeSet<NodeId>>,
     news: Notify,
 }
@@ -125,7 +125,7 @@ impl Peers {
         &self.options
     }
 
-    /// Where nodes are, from now on.
+    /// Adds or updates peer addresses.
     pub(crate) fn set_addresses(&self, addresses: impl IntoIterator<Item = (NodeId, String)>) {
         self.addresses.write().extend(addresses);
     }
@@ -134,7 +134,7 @@ impl Peers {
         self.addresses.read().get(&node).cloned()
     }
 
-    /// Sends a request; the answer comes through `Calling`.
+    /// Queues a request. `Calling` yields the response.
     pub(crate) fn call(
         self: &std::sync::Arc<Self>,
         node: NodeId,
@@ -160,29 +160,29 @@ impl Peers {
         })
     }
 
-    /// Nodes at whose address nobody listened when they were dialled; each is told once for each dial.
+    /// Takes the nodes that refused a connection since the last call.
     pub(crate) fn take_refused(&self) -> BTreeSet<NodeId> {
         std::mem::take(&mut *self.refused.lock())
     }
 
-    /// These nodes are held for lost, and no others: by each look at who lives.
+    /// Replaces the set of lost nodes. Called on each tick of the failure detector.
     pub(crate) fn lose(&self, nodes: BTreeSet<NodeId>) {
         if *self.gone.read() != nodes {
             *self.gone.write() = nodes;
         }
     }
 
-    /// One of them speaks: no look is waited for.
+    /// Marks a node as alive without waiting for the next tick.
     pub(crate) fn find(&self, node: NodeId) {
         self.gone.write().remove(&node);
     }
 
-    /// Whether a node is held for lost.
+    /// Whether a node is considered lost.
     pub(crate) fn is_gone(&self, node: NodeId) -> bool {
         self.gone.read().contains(&node)
     }
 
-    /// Told when there is more to take, or when `pulse` learnt something that can't wait for its next look.
+    /// Wakes the ticker, after a refused connection or another event that cannot wait for the next tick.
     pub(crate) fn news(&self) -> &Notify {
         &self.news
     }
@@ -192,7 +192,7 @@ impl Peers {
         self.addresses.read().keys().copied().collect()
     }
 
-    /// Sends a pulse. It is lost if there is no way: the next one says more.
+    /// Sends a node heartbeat, best effort. The next one supersedes it.
     pub(crate) fn pulse(self: &std::sync::Arc<Self>, node: NodeId, pulse: NodePulse) {
         let mut pulses = self.pulses.lock();
         let link = pulses.entry(node).or_insert_with(|| {
@@ -207,14 +207,14 @@ impl Peers {
         let mut links = self.links.lock();
         let link = links.entry((node, class)).or_insert_with(|| {
             let (tx, rx) = mpsc::channel(self.options.link_queue.max(1));
-            // It holds `Peers` weakly: it ends when the host drops it.
+            // The task holds a weak reference, so it ends when the host drops `Peers`.
             tokio::spawn(run_link(std::sync::Arc::downgrade(self), node, class, rx));
             tx
         });
         link.clone()
     }
 
-    /// A channel to a node: dialled lazily, kept while the address stays.
+    /// A lazily connected channel to a node, cached until its address changes.
     pub(crate) fn channel(&self, node: NodeId, class: Class) -> Result<Channel, CallError> {
         let address = self.addresses.read().get(&node).cloned();
         let address = address.ok_or_else(|| CallError::Unreachable(format!("node {} has no address", node.0)))?;
@@ -260,7 +260,7 @@ impl Peers {
     }
 }
 
-/// Carries pulses to one peer; dials again after a while when there is no way.
+/// Streams node heartbeats to one peer, and reconnects with backoff.
 async fn run_pulses(peers: std::sync::Weak<Peers>, node: NodeId, mut pulses: mpsc::Receiver<NodePulse>) {
     let mut pause = REDIAL_MIN;
     loop {
@@ -287,7 +287,7 @@ async fn run_pulses(peers: std::sync::Weak<Peers>, node: NodeId, mut pulses: mps
                         break false;
                     }
                     pulse = pulses.recv() => match pulse {
-                        // A way that is stuck loses pulses, as one that is down does.
+                        // A blocked stream drops heartbeats, like a broken one.
                         Some(pulse) => drop(tx.try_send(pulse)),
                         None => break true,
                     },
@@ -296,7 +296,7 @@ async fn run_pulses(peers: std::sync::Weak<Peers>, node: NodeId, mut pulses: mps
             if over {
                 return;
             }
-            // One that was up is dialled again at once: a machine whose process has ended says so.
+            // Reconnect at once after a working stream ends: a refusal proves that the process exited.
             if dialled.elapsed() >= pause_max {
                 pause = REDIAL_MIN;
                 continue;
@@ -304,12 +304,12 @@ async fn run_pulses(peers: std::sync::Weak<Peers>, node: NodeId, mut pulses: mps
         }
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(pause_max);
-        // What was said meanwhile is stale.
+        // Discard heartbeats that went stale during the backoff.
         while pulses.try_recv().is_ok() {}
     }
 }
 
-/// Whether a call failed because its machine answered that no process has that address.
+/// Whether the error was caused by a refused connection.
 fn nobody_listens(status: &Status) -> bool {
     let mut cause: Option<&(dyn Error + 'static)> = Some(status);
     while let Some(error) = cause {
@@ -329,14 +329,14 @@ struct Stream {
     rx: Streaming<Responses>,
 }
 
-/// Calls that were sent and have no answer yet.
+/// Calls that were sent and await their response.
 #[derive(Default)]
 struct Waiting {
     next: u64,
     calls: HashMap<u64, oneshot::Sender<Answer>>,
 }
 
-/// Above so many, those whose caller has gone are thrown out.
+/// Number of pending calls at which the abandoned ones are purged.
 const WAITING_SWEEP: usize = 4096;
 
 impl Waiting {
@@ -353,7 +353,7 @@ impl Waiting {
     }
 
     fn give(&mut self, response: Response) {
-        // Nobody waits for what came too late.
+        // A late response has no receiver, and is dropped.
         if let Some(answer) = self.calls.remove(&response.call) {
             let _ = answer.send(match response.body {
                 Some(response::Body::Refused(why)) => Err(CallError::Refused(why)),
@@ -378,7 +378,7 @@ async fn run_link(peers: std::sync::Weak<Peers>, node: NodeId, class: Class, mut
         drop(strong);
         let mut waiting = Waiting::default();
         let first = waiting.take(first);
-        // Pulses go on the control link's connection: it is always wanted.
+        // The control connection also carries node heartbeats, so it is never idle.
         let rests = (class == Class::Append).then_some(link_rest);
         let error = match opened {
             Ok(stream) => match talk(stream, first, &mut calls, &mut waiting, rests).await {
@@ -396,19 +396,19 @@ async fn run_link(peers: std::sync::Weak<Peers>, node: NodeId, class: Class, mut
             Err(error) => error,
         };
         waiting.fail(&error);
-        // What was queued meanwhile was meant for a peer that isn't there.
+        // Fail the queued calls too, because the peer is unreachable.
         while let Ok(call) = calls.try_recv() {
             let _ = call.answer.send(Err(error.clone()));
         }
     }
 }
 
-/// Nobody waits for the end of it.
+/// Stands in for no idle timeout.
 const FOREVER: Duration = Duration::from_secs(24 * 3600);
-/// Most calls in one message.
+/// Maximum calls per message.
 const FRAME_CALLS: usize = 64;
 
-/// Carries calls and answers until the stream ends; tells why it did. None: nothing was said for as long as it `rests` after.
+/// Runs a link until its stream ends, and returns the error. Returns `None` after the idle timeout `rests`.
 async fn talk(
     mut stream: Stream,
     first: Request,
@@ -424,7 +424,7 @@ async fn talk(
     looks.reset();
     loop {
         let next = async {
-            // Room first: a call leaves the queue only when it can be sent.
+            // Reserve first, so that a call is dequeued only when it can be sent.
             let room = stream.tx.reserve().await.ok()?;
             let call = calls.recv().await?;
             Some((room, call))
@@ -433,7 +433,7 @@ async fn talk(
             next = next => {
                 let Some((room, call)) = next else { return ended("the stream ended") };
                 let mut requests = vec![waiting.take(call)];
-                // Other groups that are about to speak go with it: one frame, one write.
+                // Yield, so that other groups' calls share this frame and its write.
                 tokio::task::yield_now().await;
                 while requests.len() < FRAME_CALLS && let Ok(call) = calls.try_recv() {
                     requests.push(waiting.take(call));

@@ -1,14 +1,14 @@
-//! The narrow door between a shard's proposer (which decides *what* is logged) and its Raft group (which logs it).
+//! The interface between a shard's proposer, which builds entries, and its Raft group, which replicates them.
 //!
 //! ```text
 //!   lanes --> Proposer --propose(term, payload)--> Log (a Raft group) --> applied on every replica
 //!                ^---- state, leadership, heard_top ----'
 //! ```
 //!
-//! The proposer sees no openraft type, so its simulations run over a log in memory. The order of calls is the order in
-//! the log; the future that a call returns only tells what became of it.
+//! The interface has no openraft types, so simulations run the proposer on an in-memory log. Entries are logged in call
+//! order; the returned future only reports the outcome.
 //!
-//! Deliberately absent: reads, feeds, membership. Those are `group`'s business.
+//! Reads, feeds and membership go through `group` directly.
 
 use crate::{host::ReadError, state::State, types::Payload};
 use auction::{Applied, AuctionId, Settled};
@@ -18,7 +18,7 @@ use placement::NodeId;
 use std::{sync::Arc, time::Instant};
 use tokio::sync::watch;
 
-/// Who leads a group, as this replica knows it.
+/// A group's leadership, as known to the local replica.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Leadership {
     /// The Raft term.
@@ -31,44 +31,44 @@ pub struct Leadership {
     pub leader: Option<NodeId>,
 }
 
-/// Why a proposal has no result.
+/// Why a proposal failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ProposeError {
-    /// Certainly not logged: this replica does not lead (in that term).
+    /// Definitely not logged: this replica is not the leader in the proposal's term.
     #[error("not the leader of term {term}")]
     NotLeader {
-        /// The node that may lead.
+        /// The probable leader.
         hint: Option<NodeId>,
         /// The newest term that this replica knows.
         term: u64,
     },
-    /// May be logged, now or later, or never.
+    /// The entry may or may not be committed, now or later.
     #[error("the outcome is unknown")]
     Unknown,
 }
 
 /// A shard's replicated log, as its proposer uses it.
 pub trait Log: Send + Sync + 'static {
-    /// Proposes one payload as the leader of `term`; resolves when it is applied here. Calls from one task are logged in
-    /// call order, several in flight. Dropping the future does not take the proposal back.
+    /// Proposes a payload as the leader of `term`, and resolves when it is applied locally. Calls from one task are
+    /// pipelined and logged in call order. Dropping the future does not cancel the proposal.
     fn propose(&self, term: u64, payload: Payload) -> BoxFuture<'static, Result<Arc<Applied>, ProposeError>>;
 
-    /// The state as applied here.
+    /// The locally applied state.
     fn state(&self) -> &RwLock<State>;
 
-    /// Who leads; changes wake the receiver.
+    /// Watches the group's leadership.
     fn leadership(&self) -> watch::Receiver<Leadership>;
 
-    /// When this replica received the entry that first held the state's present `top`.
+    /// When this replica received the entry that set the current `top`, the latest applied timestamp.
     fn heard_top(&self) -> Instant;
 
-    /// The number of an auction that isn't in memory, to a state that has paged so many out. Doesn't wait: the state's lock may be
-    /// held.
+    /// The record number of a cold auction, among the first `below` records. Must not block, because the caller may
+    /// hold the state lock.
     fn cold(&self, _auction: &AuctionId, _below: u64) -> Option<u64> {
         None
     }
 
-    /// The auction of such a number.
+    /// Loads a cold auction by record number.
     fn settled(&self, _number: u64) -> BoxFuture<'static, Result<Arc<Settled>, ReadError>> {
         Box::pin(std::future::ready(Err(ReadError::NotFound)))
     }

@@ -1,36 +1,35 @@
-//! One sign of life for each pair of nodes, and the one clock that all groups of a node share.
+//! Coalesced node heartbeats (pulses), and the shared ticker that replaces per-group Raft timers.
 //!
-//! openraft gives each group timers of its own: a replica that does nothing costs a tick every 10 ms and a heartbeat every
-//! 50. Those are off. Instead each node sends every other one a *pulse*, and one task looks at all replicas here, at half
-//! a pulse's pace, and does what `watch` says.
+//! With openraft's timers, each idle replica costs a tick every 10 ms and a heartbeat every 50 ms, so they are
+//! disabled. Instead each node sends one heartbeat to every other node. One task ticks all local replicas, twice per
+//! heartbeat, and performs the actions that `watch` returns.
 //!
 //! ```text
 //!   node A                                   node B
-//!   look --Pulse{life, asks, wake}---------> lives: A is here; its groups may rest: answers
-//!     |  <-------Pulse{life, answers}------- look
-//!     '--> heartbeats of all groups that need one, at once: they ride in one frame for each peer
+//!   tick --Pulse{life, asks, wake}---------> renews A's lease; handles its quiesce requests
+//!     |  <-------Pulse{life, answers}------- tick
+//!     '--> Raft heartbeats of all groups that need one, batched into one frame per peer
 //! ```
 //!
-//! **Rest.** A leader with nothing to do asks its living followers to rest; a follower does so only at the leader's exact
-//! vote and last index, with all of it applied and no timer pending. When all have said yes, the leader rests. From
-//! then on nothing is sent and nothing is looked at but one flag. A shard wakes
-//! - when anything is proposed or any message of the group goes or comes (`rest`), but for what goes to a node that is lost;
-//! - at each follower, when its leader's node is lost or lives another life: the followers stand in order of succession;
-//! - at the leader, when a follower's node comes (back): whoever was away must hear who leads before it stands itself;
-//! - at every replica, five seconds before a scheduled start, by the wall time that most nodes have.
+//! **Quiescence.** An idle leader requests that its live followers quiesce. A follower agrees only if it has the
+//! leader's exact vote and last index, has applied everything, and has no pending timer. Once all agree, the leader
+//! quiesces too. The group then sends nothing, and a tick only checks one flag. It wakes:
 //!
-//! **Why a dead leader can't go unseen.** A follower that rests watches the node that it heard the leader from. If that
-//! leader still leads, it is at that node: leadership moves only by votes, and a vote is a message, which wakes. So
-//! either the node lives in the same life and the leader with it, or the follower stands. A live auction has a timer, a
-//! timer needs an entry, and an entry is a message: no replica of its shard rests at all.
+//! - on any proposal, or any message of the group except those sent to a dead node (`rest`);
+//! - at each follower, when the leader's node dies or restarts. The followers then campaign in succession order;
+//! - at the leader, when a follower's node returns, so that the follower learns the leader before it campaigns;
+//! - at every replica, five seconds before a scheduled start, by cluster wall time.
 //!
-//! **Clocks.** Each pulse carries the node's clocks, and the nodes compare them (`clock::fleet`). A node that should not
-//! lead (its clocks stray, its disk hangs) says so, hands its leaderships to others, and stands for election last.
+//! **A dead leader is always detected.** A quiesced follower monitors its leader's node. Leadership moves only through
+//! votes, and a vote request is a message, which wakes the group. So either that node is alive in the same incarnation,
+//! and the leader with it, or the follower campaigns. A live auction's timer prevents quiescence.
 //!
-//! Who was told of a loss of many leaders, or of many shards to wake, takes so many at a look: elections and heartbeats
-//! come in a row, not in a heap.
+//! **Clocks.** Each heartbeat carries the node's clocks for skew detection (`clock::fleet`). A node with a faulty clock
+//! or a stalled disk reports itself unhealthy, transfers its leaderships, and campaigns last.
 //!
-//! Deliberately absent: the decisions (`lives`, `watch`, `balance`: values in, values out), and openraft's own timers.
+//! Elections and wake-ups are limited per tick, which avoids a thundering herd when a node fails or returns.
+//!
+//! Sans-IO modules decide: `lives` (failure detector), `watch` (election timer) and `balance` (leader rebalancing).
 
 mod balance;
 pub(crate) mod lives;
@@ -64,15 +63,15 @@ use tokio::{sync::watch as news, time::Instant};
 
 pub(crate) use rounds::{Now, calm_pause, run};
 
-/// What goes with the next pulse to a node.
+/// Quiesce requests and state digests to send with the next heartbeat to each node.
 type Out = BTreeMap<NodeId, (Vec<pb::RestAsk>, Vec<pb::Mark>)>;
 
-/// A node's pulse: what it says, and whom it hears.
+/// Sends this node's heartbeats and processes those of its peers.
 pub(crate) struct Pulse {
     me: NodeId,
     began: Instant,
     options: watch::Options,
-    /// In ms.
+    /// In milliseconds.
     wake_ahead: u64,
     home: balance::Options,
     raft: RaftOptions,
@@ -81,12 +80,12 @@ pub(crate) struct Pulse {
     agreed: Arc<Agreed>,
     lives: Mutex<Lives>,
     fleet: Fleet,
-    /// Nodes that came, came back or started again since the last look.
+    /// Nodes that appeared, returned or restarted since the last tick.
     anew: Mutex<BTreeSet<NodeId>>,
-    /// Answers to our questions since the last look.
+    /// Responses to quiesce requests since the last tick.
     answers: Mutex<Vec<pb::RestAnswer>>,
     leaving: AtomicBool,
-    /// Longest pause until the next pulse, ms, while all rests here; else 0.
+    /// Maximum interval until the next heartbeat while all local replicas are quiesced, and otherwise 0.
     next_ms: AtomicU32,
     woken: news::Sender<u64>,
 }
@@ -129,7 +128,7 @@ impl Pulse {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// This node is about to stop: peers are told at once.
+    /// Announces to all peers that this node is shutting down.
     pub(crate) fn leave(&self) {
         self.leaving.store(true, Ordering::Relaxed);
         self.say(BTreeMap::new());
@@ -140,23 +139,23 @@ impl Pulse {
         self.leaving.load(Ordering::Relaxed)
     }
 
-    /// All rests here, and the next pulse comes after `next` at most; `None`: something is awake.
+    /// Sets the announced heartbeat interval of a fully quiesced node. `None` means that a replica is active.
     fn rests(&self, next: Option<u64>) {
         let ms = next.map_or(0, |ms| u32::try_from(ms).unwrap_or(u32::MAX));
         self.next_ms.store(ms, Ordering::Relaxed);
     }
 
-    /// Whether nothing speaks against this node's leading.
+    /// Whether this node is healthy enough to lead.
     pub(crate) fn is_fit(&self) -> bool {
         self.fleet.fitness().is_fit()
     }
 
-    /// This node's clocks among its peers', and whether it should lead.
+    /// Cluster time and clock skew detection.
     pub(crate) fn fleet(&self) -> &Fleet {
         &self.fleet
     }
 
-    /// Whether a node may take a leadership: it lives, doesn't leave, and its clocks and disk are good.
+    /// Whether a peer is eligible to lead: alive, not shutting down, and with a healthy clock and disk.
     pub(crate) fn can_lead(&self, node: NodeId) -> bool {
         let lives = self.lives.lock();
         !lives.leaves(node)
@@ -165,7 +164,7 @@ impl Pulse {
             && matches!(lives.known(self.now(), node), lives::Known::Alive { .. })
     }
 
-    /// Whether a node's pulse comes.
+    /// Whether the failure detector considers `node` alive.
     pub(crate) fn lives(&self, node: NodeId) -> bool {
         matches!(self.lives.lock().known(self.now(), node), lives::Known::Alive { .. })
     }
@@ -183,7 +182,7 @@ impl Pulse {
         }
     }
 
-    /// One pulse to every other node, with what there is for it.
+    /// Sends a heartbeat to every peer, with its part of `out`.
     fn say(&self, mut out: Out) {
         for node in self.peers.nodes() {
             if node != self.me {
@@ -198,12 +197,12 @@ impl Pulse {
         }
     }
 
-    /// A peer's pulses come by one more way.
+    /// Records that a peer opened a heartbeat stream.
     pub(crate) fn way(&self, node: NodeId) {
         self.lives.lock().way(node);
     }
 
-    /// One of the ways has ended.
+    /// Records that a peer's heartbeat stream closed.
     pub(crate) fn way_ended(&self, node: NodeId) {
         let ended = self.lives.lock().way_ended(self.now(), node);
         if ended {
@@ -211,7 +210,7 @@ impl Pulse {
         }
     }
 
-    /// Nobody listens at a peer's address.
+    /// Records that a connection to a peer was refused.
     fn refused(&self, node: NodeId) {
         let ended = self.lives.lock().refused(self.now(), node);
         if ended {
@@ -224,24 +223,24 @@ impl Pulse {
         self.look_now();
     }
 
-    /// Something can't wait for the next look.
+    /// Triggers a tick immediately.
     pub(crate) fn look_now(&self) {
         self.peers.news().notify_one();
     }
 
-    /// A pulse to one node, with the clocks as they are as it goes.
+    /// Sends a heartbeat to one node, with a fresh clock sample.
     fn send(&self, node: NodeId, pulse: pb::NodePulse) {
         let clock = Some(self.fleet.word(node));
         self.peers.pulse(node, pb::NodePulse { clock, ..pulse });
     }
 
-    /// A peer's pulse came.
+    /// Handles a peer's heartbeat.
     pub(crate) fn take(&self, pulse: pb::NodePulse) {
         let node = NodeId(pulse.node);
         if !self.agreed.hears(node, pulse.cluster_version, pulse.newest) {
             return;
         }
-        // First of all: what comes between is the round trip's.
+        // Do this first, because any delay counts as round-trip time.
         self.fleet.hear(node, pulse.life, pulse.clock);
         let lives = lives::Said {
             life: pulse.life,
@@ -283,7 +282,7 @@ impl Pulse {
         }
     }
 
-    /// A leader asks a replica here to rest.
+    /// Handles a leader's request to quiesce a local replica.
     fn answer(&self, from: NodeId, ask: pb::RestAsk) -> pb::RestAnswer {
         let rests = self.groups.find(ask.group, ask.to).is_ok_and(|group| {
             let seen = group.rest.stirs();
@@ -300,14 +299,14 @@ impl Pulse {
         }
     }
 
-    /// When a shard must be awake for its next start, by wall time.
+    /// The wall time at which a shard must wake for its next scheduled start.
     fn wake_at(&self, group: &Group) -> u64 {
         let state = group.replica.state.read();
         let next = state.shard.scheduled().next();
         next.map_or(u64::MAX, |(_, start, _)| start.saturating_sub(self.wake_ahead))
     }
 
-    /// Whether nothing waits, nothing flies, no timer pends and no start is near.
+    /// Whether the shard is idle: nothing queued or in flight, no pending timer, and no imminent start.
     fn is_still(&self, seat: &Seat, wall: u64) -> bool {
         let state = seat.group.replica.state.read();
         let next = state.shard.scheduled().next();
@@ -315,7 +314,7 @@ impl Pulse {
         !near && !state.shard.has_timers() && seat.proposer.as_ref().is_none_or(ProposerHandle::is_still)
     }
 
-    /// Wakes a replica here whose leader lives, and has it say so if it leads.
+    /// Wakes a local replica whose leader is alive. If it is the leader, it sends a Raft heartbeat.
     fn speak(&self, group: &Arc<Group>, why: &'static str) {
         if group.rest.stir_led() {
             metrics::woken(why);
@@ -323,15 +322,15 @@ impl Pulse {
         if group.led().leading {
             group.rest.shield(self.options.silence);
             let group = group.clone();
-            // An error means that the group has stopped: `group` tells the host.
+            // An error means that the group has stopped, which `group` reports to the host.
             tokio::spawn(async move { drop(group.raft.trigger().heartbeat().await) });
         }
     }
 
-    /// Somebody here has a command for a shard whose leader is elsewhere. A replica that rests wakes, has the leader speak, and
-    /// so finds out within a silence if that one's machine is gone, which would else be told by the seldom pulses of a calm node.
+    /// Called when a command is forwarded to a remote leader. A quiesced replica wakes and requests a heartbeat. It
+    /// then detects a dead leader within one lease, instead of at the slow heartbeat rate of a quiesced node.
     pub(crate) fn want(&self, group: &Group) {
-        // Each command that goes elsewhere asks: one flag, as long as the shard is awake.
+        // This runs for every forwarded command, so an active shard only checks one flag.
         if !group.rest.is_resting() {
             return;
         }
@@ -346,7 +345,8 @@ impl Pulse {
         }
     }
 
-    /// Someone asks for a replica's vote. True: it must not be given, since the leader lives; it is told to speak.
+    /// Leader stickiness for quiesced groups. Returns `true` if a vote request must be rejected because the leader is
+    /// alive, and prompts that leader to send a heartbeat.
     pub(crate) fn protects(&self, group: &Arc<Group>) -> bool {
         let leader = group.led();
         let fresh = |node| self.lives.lock().is_fresh(self.now(), node, self.options.fresh);

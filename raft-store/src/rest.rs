@@ -1,26 +1,26 @@
-//! Whether a replica rests, and what wakes it.
+//! Per-replica quiescence state: whether the replica is quiesced, and what wakes it.
 //!
-//! A shard in which nothing is to be done needs no heartbeats: its replicas *rest*, and the lease of its leader's node
-//! (`pulse`) stands for its leader's. One flag for each replica says so; every message of the group, in or out, and every
-//! proposal, takes it down. So a group that says anything is awake at both ends, whatever made it speak.
+//! An idle shard needs no Raft heartbeats. Its replicas *quiesce*, and the lease of the leader's node (`pulse`)
+//! replaces the leader's lease. Each replica has one flag, which every proposal and every incoming or outgoing message
+//! clears. Any traffic therefore wakes both ends.
 //!
 //! ```text
-//!            .--------- rest(seen): only if nothing stirred since `seen` ---------.
+//!            .--------- rest(seen): only if there was no activity since `seen` ---.
 //!            v                                                                    |
-//!         resting ------- stir: a message in or out, a proposal, pulse -------> awake
+//!         quiesced ------ stir: a message in or out, a proposal, pulse -------> active
 //! ```
 //!
-//! The race between the two is settled by order: `stir` counts first and looks at the flag then; `rest` sets the flag
-//! first and looks at the count then. One of them sees the other.
+//! The race between the two is resolved as in Dekker's algorithm. `stir` increments the counter and then reads the
+//! flag; `rest` sets the flag and then reads the counter. At least one sees the other's write.
 //!
-//! **The shield.** A replica that was woken by a question for its vote would give it, since its leader's lease in openraft
-//! ran out while it rested. If the leader's node lives, the replica is shielded instead for as long as a lease lasts, and
-//! the leader is told to speak.
+//! **Leader stickiness (the shield).** A replica woken by a vote request would grant it, because openraft's leader
+//! lease expired during quiescence. If the leader's node is alive, the replica instead rejects votes for one lease, and
+//! the leader is prompted to send a heartbeat.
 //!
-//! **The log.** Votes that are refused say who has more of the log. It is noted here until a leader is heard again: who
-//! has less stands last, since it can't win and only spoils others' votes; who has more stands at once.
+//! **Log comparison.** Rejected votes reveal which log is longer, and this is stored until the next leader message. A
+//! replica with a shorter log cannot win, so it campaigns last. One with a longer log campaigns at once.
 //!
-//! Deliberately absent: who decides (`pulse`), and openraft, which knows nothing of rest.
+//! `pulse` decides when to quiesce. openraft is unaware of quiescence.
 
 use std::{
     sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::SeqCst},
@@ -28,20 +28,20 @@ use std::{
 };
 use tokio::{sync::watch, time::Instant};
 
-/// How long this replica's log is beside another's, as an election showed.
+/// How this replica's log compares with another's, as learned in an election.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[repr(u8)]
 pub(crate) enum Log {
-    /// Nobody asked since a leader was heard.
+    /// No election since the last leader message.
     #[default]
     Unknown,
-    /// A voter has more.
+    /// A voter has a longer log.
     Shorter,
-    /// Somebody stood who has less, or refused its vote although it has less.
+    /// A candidate, or a voter that rejected this replica, has a shorter log.
     Longer,
 }
 
-/// What the wires and the pulse know of one replica. Times are ms since the host began.
+/// A replica's quiescence state, shared by the network layer and the ticker. Times are milliseconds since host start.
 #[derive(Debug)]
 pub(crate) struct Rest {
     began: Instant,
@@ -51,14 +51,14 @@ pub(crate) struct Rest {
     shield: AtomicU64,
     /// A `Log`.
     log: AtomicU8,
-    /// Wall time (unix ms) at which it wakes by itself; `u64::MAX`: never.
+    /// Unix time in milliseconds at which the replica must wake, or `u64::MAX` for never.
     until_wall: AtomicU64,
-    /// Rises when any replica of the host is woken.
+    /// Incremented whenever any replica of the host wakes.
     woken: watch::Sender<u64>,
 }
 
 impl Rest {
-    /// A replica that is awake.
+    /// Starts in the active state.
     pub(crate) fn new(began: Instant, woken: watch::Sender<u64>) -> Rest {
         let rest = Rest {
             began,
@@ -74,12 +74,12 @@ impl Rest {
         rest
     }
 
-    /// Now, in ms since the host began.
+    /// Milliseconds since host start.
     pub(crate) fn now(&self) -> u64 {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// So long ago, in ms since the host began.
+    /// The time `ago` before now, in milliseconds since host start.
     pub(crate) fn ago(&self, ago: Duration) -> u64 {
         let ago = u64::try_from(ago.as_millis()).unwrap_or(u64::MAX);
         self.now().saturating_sub(ago)
@@ -89,15 +89,15 @@ impl Rest {
         self.resting.load(SeqCst)
     }
 
-    /// How often it was stirred: to be named to `rest`.
+    /// The activity counter, to pass to `rest`.
     pub(crate) fn stirs(&self) -> u64 {
         self.stirs.load(SeqCst)
     }
 
-    /// Something happens. True: it rested.
+    /// Records activity and wakes the replica. Returns whether it was quiesced.
     pub(crate) fn stir(&self) -> bool {
         self.stirs.fetch_add(1, SeqCst);
-        // A read first: this is on the way of every message.
+        // Load before swapping, because this runs for every message.
         let rested = self.resting.load(SeqCst) && self.resting.swap(false, SeqCst);
         if rested {
             self.woken.send_modify(|count| *count += 1);
@@ -105,17 +105,17 @@ impl Rest {
         rested
     }
 
-    /// Something happens, and its leader lives: while it rested nothing was to be heard of it. Whoever woke without that would
-    /// take the leader for silent, and stand at once, also against the one that is being handed the shard.
+    /// Like `stir`, when the leader is known to be alive. It also resets the election timer of a quiesced replica,
+    /// which would otherwise campaign at once, even against the target of a leadership transfer.
     pub(crate) fn stir_led(&self) -> bool {
-        // Before the flag falls: from then on `pulse` looks.
+        // Reset before clearing the flag, because the ticker checks the timer from then on.
         if self.is_resting() {
             self.hear();
         }
         self.stir()
     }
 
-    /// Rests until `until_wall` at the latest, unless something stirred since `seen`. True: it does.
+    /// Quiesces until `until_wall` at the latest, unless there was activity since `seen`. Returns whether it did.
     pub(crate) fn rest(&self, seen: u64, until_wall: u64) -> bool {
         self.until_wall.store(until_wall, SeqCst);
         self.hear();
@@ -126,23 +126,23 @@ impl Rest {
         self.is_resting()
     }
 
-    /// Whether it rests, and wall time says that it should not any more.
+    /// Whether the replica is still quiesced past its wake-up time.
     pub(crate) fn overslept(&self, wall_ms: u64) -> bool {
         self.is_resting() && wall_ms >= self.until_wall.load(SeqCst)
     }
 
-    /// A leader's word was accepted, or a vote given.
+    /// Resets the election timer, after accepting a leader's message or granting a vote.
     pub(crate) fn hear(&self) {
         self.heard.fetch_max(self.now(), SeqCst);
         self.found(Log::Unknown);
     }
 
-    /// What an election showed.
+    /// Records a log comparison from an election.
     pub(crate) fn found(&self, log: Log) {
         self.log.store(log as u8, SeqCst);
     }
 
-    /// What it showed last.
+    /// The latest log comparison.
     pub(crate) fn log(&self) -> Log {
         match self.log.load(SeqCst) {
             1 => Log::Shorter,
@@ -151,12 +151,12 @@ impl Rest {
         }
     }
 
-    /// When that was last.
+    /// When the election timer was last reset.
     pub(crate) fn heard(&self) -> u64 {
         self.heard.load(SeqCst)
     }
 
-    /// No vote is given for so long.
+    /// Rejects votes for the next `ms`.
     pub(crate) fn shield(&self, ms: u64) {
         self.shield.fetch_max(self.now() + ms, SeqCst);
     }
@@ -166,7 +166,7 @@ impl Rest {
         self.now() < self.shield.load(SeqCst)
     }
 
-    /// The leader is lost after all.
+    /// Allows votes again, because the leader is lost.
     pub(crate) fn unshield(&self) {
         self.shield.store(0, SeqCst);
     }
@@ -228,7 +228,7 @@ mod tests {
         }
     }
 
-    /// Two threads, one that puts to rest and one that stirs: a stir is never slept through.
+    /// Races `rest` against `stir` on two threads. The wake-up must never be lost.
     #[test]
     fn a_stir_is_never_lost() {
         for _ in 0..2_000 {
@@ -238,7 +238,7 @@ mod tests {
                 scope.spawn(|| rest.rest(seen, u64::MAX));
                 scope.spawn(|| rest.stir());
             });
-            // Whichever came first, the stir came too: either it woke the replica, or `rest` saw it.
+            // In either order, `stir` woke the replica or `rest` saw the counter change.
             assert!(!rest.is_resting());
         }
     }

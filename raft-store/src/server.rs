@@ -1,22 +1,20 @@
-//! The other end of `peers`: takes what other nodes' replicas say to ours.
+//! The Raft gRPC server: routes peers' requests to the local replicas. `peers` is the client side.
 //!
 //! ```text
-//!   Control stream --> each request in a task of its own, bounded ----------.
-//!   Append stream  --> per group and session, in order, to stream_append ---+--> answers, gathered into messages
-//!   Snapshot       --> taken in piece by piece, checked, then installed (`arrive`)
-//!   Pulse stream   --> one after the other, to `pulse`
+//!   Control stream --> one task per request, with bounded concurrency ------.
+//!   Append stream  --> per group and session, in order, to stream_append ---+--> responses, batched into messages
+//!   Snapshot       --> received in chunks, verified, then installed (`arrive`)
+//!   Pulse stream   --> node heartbeats, in order, to `pulse`
 //! ```
 //!
-//! Whatever is asked of a replica wakes it. A vote is refused in its name while its leader's node lives and it rested:
-//! see `pulse`.
+//! Any request wakes a quiesced replica. A vote request is rejected for it if its leader's node is alive (see `pulse`).
 //!
-//! A request names the replica that it is for. A node that holds another replica of that group (a newer one, say, after
-//! its disk was replaced) refuses: a vote given under an id that isn't ours could count twice.
+//! A request names its target replica. A node with a different replica of that group, for example after a disk
+//! replacement, rejects it. A vote cast under another replica's id could count twice.
 //!
-//! Where the listener says which node speaks (`dial::Speaker`), a replica's word is taken from the node that holds it and from
-//! no other: a node can't vote, append or pulse as another.
-//!
-//! Deliberately absent: who may connect (the listener's business, in `node`).
+//! If the listener supplies the peer's identity (`dial::Speaker`), a replica's messages are accepted only from the node
+//! that hosts it. A node therefore cannot vote, append or send heartbeats as another. The listener in `node` decides
+//! who may connect.
 
 mod arrive;
 mod fence;
@@ -41,21 +39,21 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Longest message between nodes. An append is bounded by `append_bytes_max`, or is one entry.
+/// Maximum message size. An append is limited to `append_bytes_max`, or to a single larger entry.
 pub(crate) const MESSAGE_MAX: usize = 64 * 1024 * 1024;
-/// Control requests of one stream that are worked on at once.
+/// Maximum concurrent control requests per stream.
 const CONTROL_MAX: usize = 256;
-/// Answers that wait for one stream.
+/// Capacity of each stream's response queue.
 const ANSWERS_MAX: usize = 1024;
-/// Appends of one session that wait for their group.
+/// Capacity of each append session's request queue.
 const SESSION_MAX: usize = 64;
-/// Most answers in one message.
+/// Maximum responses per message.
 const FRAME_ANSWERS: usize = 64;
 
 /// A group's openraft handle.
 pub(crate) type Handle = OpenRaft<TypeConfig, StateMachine>;
 
-/// The groups of this node, as its server finds them.
+/// The server's registry of local replicas.
 #[derive(Clone, Default)]
 pub(crate) struct Groups {
     open: Arc<RwLock<HashMap<u32, Arc<Group>>>>,
@@ -65,7 +63,7 @@ pub(crate) struct Groups {
 }
 
 impl Groups {
-    /// Ends all streams of peers, and takes no new ones.
+    /// Ends all peer streams and rejects new ones.
     pub(crate) fn close(&self) {
         self.closed.cancel();
         self.open.write().clear();
@@ -75,18 +73,18 @@ impl Groups {
         self.open.write().insert(group.shard.0, group);
     }
 
-    /// A replica that moved away answers no one any more.
+    /// Unregisters a replica, so that it receives no more requests.
     pub(crate) fn remove(&self, group: u32) {
         self.open.write().remove(&group);
     }
 
-    /// Whatever replica of a group is here.
+    /// The local replica of a group, whatever its id.
     pub(crate) fn of(&self, group: u32) -> Option<Arc<Group>> {
         self.open.read().get(&group).cloned()
     }
 
-    /// Whether `speaker` may speak for the replica whose vote this is. A replica that neither its group nor the map knows
-    /// (both may be behind) is believed: whoever speaks is a node of this cluster at least.
+    /// Checks that the peer hosts the replica named in `vote`. A replica that neither the membership nor the map knows
+    /// is accepted: both may be stale, and the peer is at least a member of this cluster.
     fn allow(&self, speaker: Option<Speaker>, group: &Group, vote: Option<&pb::Vote>) -> Result<(), String> {
         let (Some(Speaker(node)), Some(vote)) = (speaker, vote) else {
             return Ok(());
@@ -117,7 +115,7 @@ impl Groups {
         seats.clone().find(|(_, id)| id.0 == replica).map(|(node, _)| *node)
     }
 
-    /// The replica that is meant.
+    /// The local replica of `group`, provided that its id is `replica`.
     pub(crate) fn find(&self, group: u32, replica: u64) -> Result<Arc<Group>, String> {
         self.check_fence()?;
         match self.of(group) {
@@ -128,7 +126,7 @@ impl Groups {
     }
 }
 
-/// The service that `node` mounts.
+/// The Raft gRPC service, mounted by `node`.
 #[derive(Clone)]
 pub struct RaftService {
     pub(crate) groups: Groups,
@@ -167,7 +165,7 @@ impl Raft for RaftService {
     ) -> Result<Response<pb::SnapshotReply>, Status> {
         let speaker = speaker(&chunks);
         let work = arrive::install(&self.groups, speaker, chunks.into_inner());
-        // What is here by then stays: after a restart the transfer goes on from it.
+        // Chunks received so far stay on disk, so the transfer resumes after a restart.
         let done = self.groups.closed.run_until_cancelled(work).await;
         let vote = done.unwrap_or_else(|| Err(Status::unavailable("this node stops")))?;
         Ok(Response::new(vote))
@@ -203,7 +201,7 @@ impl Raft for RaftService {
     }
 }
 
-/// A way by which a peer's pulses come, until it is dropped.
+/// Guard for an open heartbeat stream. Dropping it notifies the failure detector.
 struct Way<'a>(&'a Pulse, NodeId);
 
 impl Drop for Way<'_> {
@@ -240,7 +238,7 @@ async fn control(
                 let body = serve(&service, speaker, request)
                     .await
                     .unwrap_or_else(response::Body::Refused);
-                // The peer has gone: so has its question.
+                // The send fails only if the peer has disconnected.
                 let _ = answers.send(pb::Response { call, body: Some(body) }).await;
                 drop(permit);
             });
@@ -265,7 +263,7 @@ async fn serve(
             if response.vote_granted {
                 group.rest.hear();
             } else if last < response.last_log_id {
-                // Who asks can't win; we can.
+                // The candidate's log is shorter, so this replica should campaign.
                 group.rest.found(Log::Longer);
                 service.pulse.look_now();
             }
@@ -299,7 +297,7 @@ async fn serve(
     })
 }
 
-/// In whose name a request speaks.
+/// The vote in a request, which identifies the sending replica.
 fn vote_of(body: Option<&request::Body>) -> Option<&pb::Vote> {
     match body? {
         request::Body::Vote(vote) | request::Body::PreVote(vote) => vote.vote.as_ref(),
@@ -308,7 +306,7 @@ fn vote_of(body: Option<&request::Body>) -> Option<&pb::Vote> {
     }
 }
 
-/// Wakes the group, or refuses in its name.
+/// Wakes the group, or rejects the request before it reaches openraft.
 fn guard(service: &RaftService, group: &Arc<Group>, body: Option<&request::Body>) -> Result<(), String> {
     match body {
         Some(request::Body::Vote(vote) | request::Body::PreVote(vote)) if !vote.leadership_transfer => {
@@ -316,14 +314,14 @@ fn guard(service: &RaftService, group: &Arc<Group>, body: Option<&request::Body>
                 return Err("the leader lives".into());
             }
         }
-        // Before openraft is asked: a replica that is about to stop must not take over.
+        // A replica that is shutting down must not accept a leadership transfer.
         Some(request::Body::Transfer(transfer)) if transfer.to == group.id && service.pulse.is_leaving() => {
             return Err("this node is about to stop".into());
         }
         Some(request::Body::Transfer(transfer)) if transfer.to == group.id && !service.pulse.is_fit() => {
             return Err("this node had better not lead now".into());
         }
-        // A leader speaks, or another stands by its wish.
+        // A message from the leader, or a campaign that it requested.
         _ => {
             group.rest.stir_led();
         }
@@ -331,19 +329,19 @@ fn guard(service: &RaftService, group: &Arc<Group>, body: Option<&request::Body>
     Ok(())
 }
 
-/// A leader's word was accepted, unless the replica knows a newer one.
+/// Resets the election timer, unless the append came from a stale leader.
 fn hear(group: &Group, result: &StreamAppendResult<TypeConfig>) {
     if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
         group.rest.hear();
     }
 }
 
-/// One run of appends to one group.
+/// One group's session of pipelined appends.
 struct Session {
     number: u64,
     requests: mpsc::Sender<(u64, pb::AppendRequest)>,
     group: Arc<Group>,
-    /// In whose name it speaks: looked at when that changes.
+    /// The sender's vote. Authorization is repeated when it changes.
     vote: Option<pb::Vote>,
 }
 
@@ -385,7 +383,7 @@ async fn pass_on(
         let group = groups.find(request.group, request.to)?;
         groups.allow(speaker, &group, append.vote.as_ref())?;
         let (tx, rx) = mpsc::channel(SESSION_MAX);
-        // Replacing the old session closes its channel: it ends when it has answered what it took.
+        // Replacing the old session closes its channel, so it ends after responding to its queued requests.
         sessions.insert(
             request.group,
             Session {
@@ -416,7 +414,7 @@ async fn run_session(group: Arc<Group>, requests: mpsc::Receiver<(u64, pb::Appen
             wire::append_from(append)
         }
     });
-    // A request that can't be read ends the run: what follows it must not be applied over the gap.
+    // A malformed request ends the session, because later ones must not be applied over the gap.
     let input = input
         .take_while(|request| std::future::ready(request.is_ok()))
         .filter_map(|r| std::future::ready(r.ok()));

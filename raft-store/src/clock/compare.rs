@@ -1,52 +1,51 @@
-//! A node's clocks against its peers': who strays, and what time it is.
+//! Sans-IO clock skew detection and cluster wall time, from NTP-style samples in node heartbeats.
 //!
-//! Inside a shard nobody compares clocks: the log is the clock. What is left to trust is that the *rate* of the leader's
-//! monotonic clock is right, and, for what people schedule, that somebody knows the wall's time. Neither can a node see
-//! by itself. So every pulse carries the speaker's clocks and an echo of the hearer's, and two of them make a round trip:
+//! Within a shard the log is the clock. That leaves two assumptions: the leader's monotonic clock runs at the right
+//! *rate*, and scheduled starts have a correct wall time. A node cannot check either alone. So each heartbeat carries a
+//! sample (`Word`): the sender's clocks, and an echo of the receiver's latest sample, which completes a round trip.
 //!
 //! ```text
 //!      A ----{mono 7}----------------------------------> B       by A's clock: sent 7, back at 29, B held it 10
 //!      A <---{mono 1012, echo 7, held 10}--------------- B       round trip 12: B's 1012 was A's 23, give or take 6
 //! ```
 //!
-//! **Offset.** Each word gives the peer's clock minus ours, with an error of half the round trip that is *sure*, however the
-//! delay was shared out. Of each `slot_ms` the word with the least error is kept, and slots for `window_ms`: a busy moment
-//! spoils no slot.
+//! **Offset.** A sample gives the peer's clock minus the local one. Its error is at most half the round trip, however
+//! asymmetric the delay. Each `slot_ms` keeps its sample with the least error, which filters out load spikes, and slots
+//! are kept for `window_ms`.
 //!
-//! **Drift.** Between two kept words the offset changed by *surely* more than `stray_ms`: errors of both are taken off
-//! first, so a slow network can't accuse anybody. 50 ms in 10 s is the half per cent of G5; a rate of 1.1 shows in
-//! one second, a step of 2 s at the next word.
+//! **Drift.** Two clocks disagree if the offset between two kept samples changed by more than `stray_ms`, after
+//! subtracting both errors. A slow network therefore causes no false positives. The default, 50 ms in 10 s, is 0.5 %. A
+//! rate of 1.1 shows within a second, and a 2 s step in the next sample.
 //!
-//! **Who.** A difference has two ends. A node strays if more than half of its peers (and at least two) say so in the same
-//! direction; a peer strays if more than half of all, us included, agree with us. Two nodes that differ can't tell who is
-//! right: both go on, and the metric shows it.
+//! **Attribution.** The local clock is faulty if more than half of the peers, and at least two, differ from it in the
+//! same direction. A differing peer is faulty if a majority of all nodes, including this one, agrees with the local
+//! clock. Two nodes cannot tell which is right, so both continue and only the metric shows the drift.
 //!
-//! **Wall time** is the median of what the living say; its error is the least within which more than half of them lie. One
-//! whose wall clock steps moves the median no further than to its neighbour's.
+//! **Wall time** is the median over the live nodes. Its error is the smallest radius that contains more than half of
+//! them. A step in one wall clock moves the median at most to the neighbouring value.
 //!
-//! Every word is counted from the hearer's monotonic clock, never from its wall clock, so that a wall clock that is set
-//! doesn't look like a rate. Peers that started again begin anew, and so do we: an echo of what our process said in an
-//! earlier life counts from another origin, and what looks like a round trip of it bounds nothing.
+//! Offsets are relative to the local monotonic clock, so setting the wall clock does not look like drift. A restart of
+//! either node discards the samples. An echo from a previous incarnation has another origin, and is ignored.
 //!
-//! Deliberately absent: sockets, what a stray does about it (`pulse`), real time (an argument, in µs).
+//! Times are in microseconds unless a name says otherwise. `fleet` acts on the results.
 
 use placement::NodeId;
 use std::collections::{BTreeMap, VecDeque};
 
-/// The bounds of the comparison.
+/// Thresholds for skew detection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Options {
-    /// Words are compared over so long, ms …
+    /// Window over which samples are compared.
     pub window_ms: u64,
-    /// … and the best of each such stretch is kept.
+    /// Length of a slot. Each slot keeps its best sample.
     pub slot_ms: u64,
-    /// A clock that moved by surely more than this against another, within the window, differs from it, ms.
+    /// Offset change within the window, beyond the error bounds, above which two clocks disagree.
     pub stray_ms: u64,
-    /// A step is what moved by so much from one slot to the next.
+    /// Offset change between adjacent slots that counts as a step.
     pub step_ms: u64,
-    /// A wall clock further than this from the median is wrong, ms.
+    /// Distance from the median above which a wall clock is wrong.
     pub wall_ms: u64,
-    /// A peer that said nothing for so long has no say, ms.
+    /// A peer is ignored after this long without a sample.
     pub silent_ms: u64,
 }
 
@@ -63,36 +62,36 @@ impl Default for Options {
     }
 }
 
-/// A node's clocks at one moment, µs.
+/// A node's clocks at one instant, in microseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Clocks {
-    /// Monotonic.
+    /// Monotonic time.
     pub mono: u64,
-    /// Since the Unix epoch.
+    /// Unix time.
     pub wall: u64,
 }
 
-/// What a peer said of its clocks, and of ours.
+/// A clock sample from a peer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Word {
-    /// Its clocks.
+    /// The peer's clocks.
     pub clocks: Clocks,
-    /// The newest word that it had of us; `None`: it had none.
+    /// The latest sample that the peer received from this node, if any.
     pub echo: Option<Echo>,
 }
 
-/// A word of the hearer's, given back.
+/// The receiver's own sample, echoed back to measure the round trip.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Echo {
-    /// In which life of its process the hearer said it.
+    /// The receiver's incarnation when it sent the sample.
     pub life: u64,
-    /// The hearer's `mono` when it said it.
+    /// The receiver's monotonic time when it sent the sample.
     pub mono: u64,
-    /// For how long the speaker had had it, µs.
+    /// Microseconds between the peer receiving the sample and echoing it.
     pub held: u64,
 }
 
-/// A word, kept: what it says of the peer's clocks against our monotonic one.
+/// A retained sample: the offsets of the peer's clocks from the local monotonic clock.
 #[derive(Clone, Copy, Debug)]
 struct Kept {
     at: u64,
@@ -101,73 +100,73 @@ struct Kept {
     error: u64,
 }
 
-/// Words in one slot before the next begins, though our own clock may stand.
+/// Maximum samples per slot, so that slots advance even if the local clock has stopped.
 const SLOT_WORDS: u32 = 40;
-/// A round trip over this says nothing, µs.
+/// Samples with a longer round trip, in microseconds, are discarded.
 const TRIP_MAX: u64 = 2_000_000;
 
 #[derive(Debug)]
 struct Peer {
     life: u64,
-    /// The newest word: its `mono`, and when it came.
+    /// The latest sample's `mono`, and its local arrival time.
     heard: (u64, u64),
     slots: VecDeque<Kept>,
-    /// When the newest slot began, and words in it.
+    /// The current slot's start time and sample count.
     slot: (u64, u32),
 }
 
-/// How one clock moved against another within the window.
+/// How one clock drifted against another within the window.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Drift {
-    /// Surely this much, signed, µs; 0 where the errors leave it open.
+    /// Signed drift beyond the error bounds, in microseconds. 0 if the errors could explain all of it.
     pub sure: i64,
-    /// Most of what happened between two slots, µs.
+    /// The largest such drift between adjacent slots.
     pub jump: i64,
-    /// Most likely, parts per million.
+    /// Estimated rate difference.
     pub rate_ppm: i64,
 }
 
-/// What is wrong with a monotonic clock.
+/// A fault of a monotonic clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
-    /// It runs at another rate.
+    /// It runs at the wrong rate.
     Rate {
-        /// By so many parts per million against most.
+        /// The rate difference from the majority.
         ppm: i64,
     },
     /// It jumped.
     Step {
-        /// By so much.
+        /// The size of the jump.
         ms: i64,
     },
 }
 
-/// Wall time as most see it.
+/// The cluster's median wall time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Wall {
-    /// Add this to the monotonic clock for µs since the Unix epoch.
+    /// Add this to the monotonic clock to get Unix time in microseconds.
     pub base: i64,
-    /// More than half lie within this, µs.
+    /// More than half of the clocks are within this many microseconds of the median.
     pub error: u64,
-    /// This node's own wall clock minus the median, µs.
+    /// The local wall clock minus the median, in microseconds.
     pub off: i64,
-    /// How many were asked, this node included.
+    /// Number of clocks in the median, including the local one.
     pub voices: usize,
-    /// Whether most others agree with each other, and not with this node.
+    /// Whether the local wall clock is an outlier from a majority that agrees.
     pub wrong: bool,
 }
 
-/// All that was heard of peers' clocks. See the module's narrative.
+/// The skew detector: recent clock samples of all peers.
 #[derive(Debug)]
 pub struct Compare {
     options: Options,
-    /// This life of our process.
+    /// This process's incarnation.
     life: u64,
     peers: BTreeMap<NodeId, Peer>,
 }
 
 impl Compare {
-    /// Nothing was heard yet, in this `life` of our process.
+    /// Creates an empty detector for incarnation `life` of this process.
     #[must_use]
     pub fn new(options: Options, life: u64) -> Self {
         Self {
@@ -177,7 +176,7 @@ impl Compare {
         }
     }
 
-    /// What to say to a peer about its own newest word.
+    /// The echo to include in the next sample for `node`.
     #[must_use]
     pub fn echo(&self, node: NodeId, now: Clocks) -> Option<Echo> {
         let peer = self.peers.get(&node)?;
@@ -189,7 +188,7 @@ impl Compare {
         })
     }
 
-    /// A peer's word came, in the `life` of its process.
+    /// Records a sample from incarnation `life` of a peer.
     pub fn hear(&mut self, node: NodeId, life: u64, now: Clocks, word: Word) {
         let heard = (word.clocks.mono, now.mono);
         let fresh = || Peer {
@@ -203,8 +202,8 @@ impl Compare {
             *peer = fresh();
         }
         peer.heard = heard;
-        // Less went by here than the peer says that it held our word: a clock that stands, or is slow. Then all that went
-        // by here is the error, which is sure whatever the peer's clock did.
+        // If the local clock is slow or stopped, less time may have passed than the peer held the sample. The whole
+        // elapsed time is then the round trip, which is a valid bound whatever the peer's clock did.
         let ours = word.echo.filter(|echo| echo.life == self.life);
         let trip = ours.and_then(|echo| {
             let passed = now.mono.checked_sub(echo.mono)?;
@@ -222,28 +221,28 @@ impl Compare {
         }
     }
 
-    /// Forgets peers that aren't of the cluster any more.
+    /// Drops the peers that have left the cluster.
     pub fn retain(&mut self, stays: impl Fn(NodeId) -> bool) {
         self.peers.retain(|node, _| stays(*node));
     }
 
     fn heard_lately(&self, now: Clocks) -> impl Iterator<Item = (NodeId, &Peer)> {
-        // Our own clock may have jumped: then nobody was heard lately, in either direction, until they speak again.
+        // The absolute difference covers a local jump in either direction: peers are ignored until their next sample.
         let silent = self.options.silent_ms * 1_000;
         let lately = move |peer: &&Peer| now.mono.abs_diff(peer.heard.1) <= silent;
         let peers = self.peers.iter().map(|(node, peer)| (*node, peer));
         peers.filter(move |(_, peer)| lately(peer))
     }
 
-    /// How each peer that speaks moved against us: positive where it runs faster. Peers heard for less than two slots
-    /// are left out.
+    /// The drift of each recently sampled peer, positive if it runs faster. Peers with fewer than two slots are
+    /// omitted.
     #[must_use]
     pub fn drifts(&self, now: Clocks) -> BTreeMap<NodeId, Drift> {
         let lately = self.heard_lately(now);
         lately.filter_map(|(node, peer)| Some((node, peer.drift()?))).collect()
     }
 
-    /// Whether our own monotonic clock strays, by the word of most.
+    /// The local monotonic clock's fault, if most peers show one.
     #[must_use]
     pub fn own_fault(&self, drifts: &BTreeMap<NodeId, Drift>) -> Option<Fault> {
         let bound = signed(self.options.stray_ms * 1_000);
@@ -258,7 +257,7 @@ impl Compare {
         let most = sorted.get(sorted.len() / 2)?;
         let (moved, jump, ppm) = (-most.sure, -most.jump, -most.rate_ppm);
         let step = signed(self.options.step_ms * 1_000);
-        // A fast rate makes every slot move; a step makes one.
+        // A wrong rate moves every slot, whereas a step moves one.
         if jump.abs() > step && jump.abs() * 2 >= moved.abs() {
             Some(Fault::Step { ms: jump / 1_000 })
         } else {
@@ -266,19 +265,19 @@ impl Compare {
         }
     }
 
-    /// Peers whose monotonic clocks stray, as far as we can tell: none if too few agree with us.
+    /// Peers with a faulty monotonic clock. Empty unless a majority agrees with the local clock.
     #[must_use]
     pub fn strays(&self, drifts: &BTreeMap<NodeId, Drift>) -> Vec<NodeId> {
         let bound = self.options.stray_ms * 1_000;
         let (out, agree): (Vec<_>, Vec<_>) = drifts.iter().partition(|(_, d)| d.sure.unsigned_abs() > bound);
-        // Us included on both sides.
+        // Both counts include this node.
         if (agree.len() + 1) * 2 <= drifts.len() + 1 {
             return Vec::new();
         }
         out.into_iter().map(|(node, _)| *node).collect()
     }
 
-    /// What time it is for people.
+    /// The cluster's wall time.
     #[must_use]
     pub fn wall(&self, now: Clocks) -> Wall {
         let own = signed(now.wall) - signed(now.mono);
@@ -311,7 +310,7 @@ impl Peer {
     fn keep(&mut self, kept: Kept, options: &Options) {
         let (began, words) = self.slot;
         let over = kept.at.abs_diff(began) >= options.slot_ms * 1_000 || words >= SLOT_WORDS;
-        // What moved surely is told apart at once: the best word of a slot must not hide a step.
+        // A definite change starts a new slot, so that the slot's best sample cannot hide a step.
         let moved = self
             .slots
             .back()
@@ -347,7 +346,7 @@ impl Peer {
         let since = self.slots.iter().map(|slot| sure(slot, last));
         let pairs = self.slots.iter().zip(self.slots.iter().skip(1));
         let jumps = pairs.map(|(a, b)| sure(a, b));
-        // By whichever clock ran: one of them may stand.
+        // Use the faster clock's elapsed time, because one of them may have stopped.
         let ours = signed(last.at.abs_diff(first.at));
         let elapsed = ours.max(ours + last.mono - first.mono).max(1);
         Some(Drift {

@@ -1,20 +1,20 @@
-//! This node's clocks among its peers': what is said of them, what is heard, and what follows.
+//! Cluster time: exchanges clock samples with peers, provides the median wall time, and reports clock faults.
 //!
 //! ```text
-//!   pulse out: word(node) --------> {mono, wall, echo}                  Host::clock()  <-- status
-//!   pulse in:  hear(node, word) --> compare                                  |
-//!   each look: ------------------> who strays? --> Fitness, shunned peers, metrics
-//!                                  what time is it? --> wall(): scheduled starts, here and in every proposer
+//!   heartbeat out: word(node) --------> {mono, wall, echo}                Host::clock()  <-- status
+//!   heartbeat in:  hear(node, word) --> compare
+//!   each tick:     look() ------------> faulty clocks --> Fitness, peers to avoid, metrics
+//!                                       median --> wall(): scheduled starts, here and in every proposer
 //! ```
 //!
-//! **What a stray does.** It gives its leaderships to nodes that are fit, is given none, and stands for election after all
-//! others that are fit (never *not at all*: a shard whose only complete replica is a stray's had better be led by it; the
-//! held reading bounds what its clock can do). It is fit again when its clocks were good for a whole window.
+//! **A node with a faulty clock** transfers its leaderships to healthy nodes, receives none, and campaigns after all
+//! healthy nodes. It still campaigns, because it may have a shard's only complete replica, and the bounded clock
+//! (`reading`) limits the harm. It is healthy again after one full window without a fault.
 //!
-//! **Between two words** wall time goes on by the lesser of what this node's two clocks say went by. Either may jump; a
-//! scheduled start that waits for the next word, a twentieth of a second, is better than one that comes an hour early.
+//! **Between samples** wall time advances by the smaller of the elapsed times on the two local clocks. Either may jump,
+//! and a scheduled start that is one heartbeat late is better than one that is an hour early.
 //!
-//! Deliberately absent: the arithmetic (`compare`), the handing over (`pulse`).
+//! `compare` has the arithmetic, and `host::care` transfers the leaderships.
 
 use super::{
     compare::{Clocks, Compare, Echo, Fault, Options, Word},
@@ -33,27 +33,27 @@ use std::{
     sync::Arc,
 };
 
-/// A node's clocks against its peers', as operators see them.
+/// A node's clock status, for operators.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct NodeClock {
-    /// Wall time by the median, and how sure that is.
+    /// The median wall time and its error.
     pub wall: Wall,
-    /// This node's own wall clock minus the median, ms.
+    /// The local wall clock minus the median.
     pub wall_off_ms: i64,
-    /// How many nodes' clocks that is the median of.
+    /// Number of clocks in the median.
     pub voices: usize,
-    /// How much faster each peer's monotonic clock runs than ours, parts per million.
+    /// How much faster each peer's monotonic clock runs than the local one.
     pub rates_ppm: BTreeMap<NodeId, i64>,
-    /// Why this node should not lead, with a line for each reason.
+    /// This node's health problems, each with a description.
     pub unfit: Vec<(Unfit, String)>,
-    /// Peers whose clocks stray, as far as this node can tell: they get no leadership from here.
+    /// Peers with a faulty clock. This node transfers no leadership to them.
     pub shunned: Vec<NodeId>,
 }
 
-/// The median as it was found last.
+/// The most recently computed median.
 #[derive(Clone, Copy, Debug)]
 struct Found {
-    /// Median minus our monotonic clock, and minus our wall clock, µs.
+    /// The median minus the local monotonic clock, in microseconds. `by_wall` is the same for the wall clock.
     by_mono: i64,
     by_wall: i64,
     error: u64,
@@ -62,18 +62,18 @@ struct Found {
 
 #[derive(Debug, Default)]
 struct Judged {
-    /// When our monotonic clock was last found to stray, by the caller's clock, and how.
+    /// The latest monotonic clock fault, and when it was seen by the caller's clock.
     fault: Option<(u64, Fault)>,
-    /// The same of our wall clock: by how much, µs.
+    /// The latest wall clock fault: when it was seen, and the offset in microseconds.
     wall: Option<(u64, i64)>,
     rates: BTreeMap<NodeId, i64>,
     strays: BTreeSet<NodeId>,
 }
 
-/// See the module's narrative.
+/// This node's view of cluster time and clock health.
 #[derive(Debug)]
 pub(crate) struct Fleet {
-    /// This life of the process.
+    /// This process's incarnation.
     life: u64,
     time: Time,
     options: Options,
@@ -91,7 +91,7 @@ impl Fleet {
             error: 0,
             voices: 1,
         };
-        // 0 is what a peer that says nothing of lives echoes: no life of ours.
+        // 0 is reserved: it is the echo of a peer that does not report incarnations.
         let life = rand::random::<u64>().max(1);
         Fleet {
             life,
@@ -104,12 +104,12 @@ impl Fleet {
         }
     }
 
-    /// Which life of the process this is.
+    /// This process's incarnation.
     pub(crate) fn life(&self) -> u64 {
         self.life
     }
 
-    /// What speaks against leading here.
+    /// The node's health state.
     pub(crate) fn fitness(&self) -> &Arc<Fitness> {
         &self.fitness
     }
@@ -121,9 +121,9 @@ impl Fleet {
         }
     }
 
-    /// What to say to a peer, now.
+    /// A fresh clock sample to send to `node`.
     pub(crate) fn word(&self, node: NodeId) -> pb::ClockWord {
-        // The clocks are read last: what comes between is the round trip's.
+        // Read the clocks after locking, because any later delay counts as round-trip time.
         let compare = self.compare.lock();
         let clocks = self.clocks();
         let echo = compare.echo(node, clocks);
@@ -136,7 +136,7 @@ impl Fleet {
         }
     }
 
-    /// A peer spoke.
+    /// Records a peer's clock sample.
     pub(crate) fn hear(&self, node: NodeId, life: u64, word: Option<pb::ClockWord>) {
         if let Some(word) = word {
             let clocks = Clocks {
@@ -154,12 +154,12 @@ impl Fleet {
         }
     }
 
-    /// Whether a peer's monotonic clock strays, as far as this node can tell.
+    /// Whether this node considers a peer's monotonic clock faulty.
     pub(crate) fn strays(&self, node: NodeId) -> bool {
         self.judged.lock().strays.contains(&node)
     }
 
-    /// Wall time, by most nodes' clocks.
+    /// The cluster's median wall time.
     pub(crate) fn wall(&self) -> Wall {
         let now = self.clocks();
         let found = *self.found.lock();
@@ -173,7 +173,7 @@ impl Fleet {
         }
     }
 
-    /// Judges, at `at` of a clock of the caller's (ms): that clock only paces how long a reason holds.
+    /// Recomputes the median and the faults. `at` is the caller's time in milliseconds, used only to expire faults.
     pub(crate) fn look(&self, at: u64) {
         let (drifts, fault, strays, wall, now) = {
             let compare = self.compare.lock();
@@ -225,7 +225,7 @@ impl Fleet {
         self.fitness.set(Unfit::WallTime, wall_off.is_some());
     }
 
-    /// All of it, for operators.
+    /// The clock status, for operators.
     pub(crate) fn status(&self) -> NodeClock {
         let wall = self.wall();
         let found = *self.found.lock();
@@ -261,7 +261,7 @@ mod tests {
     use crate::clock::time::Source;
     use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-    /// Clocks that stand until they are set.
+    /// Manually set clocks.
     #[derive(Debug, Default)]
     struct Hands {
         mono: AtomicU64,
@@ -279,7 +279,7 @@ mod tests {
 
     const MS: u64 = 1_000;
 
-    /// (what our monotonic clock and our wall clock did since the last look, how far wall time went on), ms.
+    /// Each row is (monotonic advance, wall clock advance, expected advance of cluster time), in milliseconds.
     #[test]
     fn wall_time_between_looks_goes_by_the_slower_clock() {
         for (mono, wall, went) in [
@@ -321,7 +321,7 @@ mod tests {
         fleet.look(100);
         assert_eq!(fleet.fitness().reasons().len(), 1);
         assert_eq!(fleet.status().wall_off_ms, -5_000_000);
-        // The clock is set right.
+        // Correct the wall clock.
         hands.wall.store(5_000_000 * MS, Relaxed);
         fleet.look(200);
         assert!(!fleet.fitness().is_fit());

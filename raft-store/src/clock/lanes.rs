@@ -1,25 +1,25 @@
-//! Lanes: where commands wait between their stamp and the log.
+//! Per-auction fair queues (lanes), which hold timestamped commands until they are proposed.
 //!
-//! A command's fate is its stamp, so the stamp is given at the door, before any queue; and within one auction the order
-//! of the queue must be the order of stamps, or a close would overtake a bid. So door (is there room?), stamp and place
-//! are *one step*, under one lock: `Office::submit` calls `room`, reads the clock, and calls `push` without letting go.
+//! A command's timestamp decides its outcome, so it is assigned at admission, before any queueing. Within an auction,
+//! queue order must equal timestamp order, or a close could overtake a bid. So `Office::submit` calls `room`, reads the
+//! clock and calls `push` as *one step*, under one lock.
 //!
 //! ```text
-//!   auction a (hot)   [||||||||||||||||  <- bids        turns:  due lanes first, earliest due before all,
-//!   auction b         [|                 <- pause               then one command a lane, round and round
+//!   auction a (hot)   [||||||||||||||||  <- bids        order:  queues with a due timer first, earliest first,
+//!   auction b         [|                 <- pause               then round robin, one command per queue
 //!   auction c (due)   [||                <- bid                       |
-//!                                                              Entry { commands, behind: (lane, oldest waiting) }
+//!                                                              Entry { commands, behind: (auction, oldest queued) }
 //! ```
 //!
-//! **Room is the shard's, not the lane's.** A lane may hold as much as is *still free* of what the whole shard drains in
-//! `lane_ms`, and at least one. With k hot lanes each gets 1/(k+1) of the room and the last share stays free: a newcomer
-//! always finds a place. Bounds per lane alone let several hot lanes together hold many times what drains in time, and
-//! a close waits behind all of it (338 ms in the model, with a promise of 100).
+//! **Capacity is shared (a dynamic threshold).** The shard's budget is what it can commit in `lane_ms`. A queue may
+//! grow to the size of the *unused* budget, and to at least one command. With k hot queues each gets 1/(k+1) of the
+//! budget and one share stays free, so a quiet auction is always admitted. With only per-queue limits, several hot
+//! queues together hold many times the budget and delay a close (338 ms in the model, against a target of 100).
 //!
-//! **A due lane goes first** because only its own backlog can hold its close back; every other lane's bids are already
-//! stamped and lose nothing by waiting.
+//! **Queues with a due timer go first**, because only an auction's own backlog delays its close. Bids in other queues
+//! already have their timestamps and lose nothing by waiting.
 //!
-//! Deliberately absent: time, verdicts, senders. A lane knows tickets; `pending` knows who waits for them.
+//! `pending` maps each queued command's ticket to the senders that wait for it.
 
 use auction::{AuctionId, Command, Stamp, Stamped};
 use std::collections::{HashMap, VecDeque};
@@ -27,18 +27,18 @@ use std::collections::{HashMap, VecDeque};
 /// The bounds of a shard's queues.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Options {
-    /// All that waits in a shard's lanes drains within this, ms.
+    /// Target time to drain all of a shard's queues.
     pub lane_ms: u64,
-    /// Commands in flight (proposed, not yet applied). Beats don't count: they have room of their own.
+    /// Maximum commands in flight (proposed but not applied). Tick entries do not count.
     pub window: usize,
-    /// Commands in one entry.
+    /// Maximum commands per entry.
     pub entry_max: usize,
-    /// Entries in flight before smaller ones wait to be filled: packs better under load, costs an idle shard nothing. One is best
-    /// where processors are the limit (an entry costs three nodes more than ten bids in it do); more, where the way is long.
+    /// Entries in flight above which only full batches are proposed. This improves batching under load. Use 1 if CPU
+    /// is the limit (an entry costs three nodes more than ten bids in it do), and more on high-latency links.
     pub pipeline: usize,
-    /// Commands that wait in a shard, whatever drains: bounds memory where every command names another auction.
+    /// Hard limit on queued commands per shard. Bounds memory when every command is for a different auction.
     pub depth_max: usize,
-    /// Senders that may wait for the same command's verdict.
+    /// Maximum retries that may wait on the same pending command.
     pub joiners_max: usize,
 }
 
@@ -55,29 +55,29 @@ impl Default for Options {
     }
 }
 
-/// Names a command that waits or is in flight; `pending` tells who wants to know.
+/// Identifies a queued or in-flight command. `pending` maps it to the waiting senders.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Ticket(pub u64);
 
-/// A stamped command in its lane.
+/// A queued command.
 #[derive(Debug)]
 pub struct Waiting {
-    /// What goes into the log.
+    /// The command and its timestamp.
     pub stamped: Stamped,
-    /// Who waits for it; `None` for the leader's own commands.
+    /// `None` for commands that the leader generated.
     pub ticket: Option<Ticket>,
 }
 
 #[derive(Debug, Default)]
 struct Lane {
     queue: VecDeque<Waiting>,
-    /// Newest stamp given in this lane in this office.
+    /// The latest timestamp assigned in this queue during this leader epoch.
     newest: Stamp,
-    /// Has a place among the turns (perhaps with an empty queue: it is dropped when its turn comes).
+    /// Whether the queue is in the round-robin list. An empty queue leaves the list at its next turn.
     has_turn: bool,
 }
 
-/// All lanes of a shard. See the module's narrative.
+/// A shard's fair queue: one FIFO per auction, served round robin.
 #[derive(Debug)]
 pub struct Lanes {
     options: Options,
@@ -87,7 +87,7 @@ pub struct Lanes {
 }
 
 impl Lanes {
-    /// Empty lanes.
+    /// Creates empty queues.
     #[must_use]
     pub fn new(options: Options) -> Self {
         Self {
@@ -98,26 +98,26 @@ impl Lanes {
         }
     }
 
-    /// Commands that wait.
+    /// Total number of queued commands.
     #[must_use]
     pub fn waiting(&self) -> usize {
         self.waiting
     }
 
-    /// Commands that wait for one auction.
+    /// Number of queued commands for one auction.
     #[must_use]
     pub fn depth(&self, auction: &AuctionId) -> usize {
         self.lanes.get(auction).map_or(0, |lane| lane.queue.len())
     }
 
-    /// The newest stamp that this office gave in an auction's lane.
+    /// The latest timestamp assigned in an auction's queue during this leader epoch.
     #[must_use]
     pub fn newest(&self, auction: &AuctionId) -> Stamp {
         self.lanes.get(auction).map_or(Stamp(0), |lane| lane.newest)
     }
 
-    /// What the shard drains in `lane_ms` while a round trip takes `trip_ms`: as much may wait in all its lanes together, and
-    /// as much may be on its way here from all edges together.
+    /// How many commands the shard commits in `lane_ms` at commit latency `trip_ms`. This is both the budget of all
+    /// queues together and the flow-control credit of all edges together.
     #[must_use]
     pub fn drains(&self, trip_ms: u64) -> usize {
         let drains = self.options.window as u64 * self.options.lane_ms / trip_ms.max(1);
@@ -126,7 +126,7 @@ impl Lanes {
             .clamp(2, self.options.depth_max.max(2))
     }
 
-    /// Whether a lane has room for one more while a round trip takes `trip_ms`.
+    /// Whether an auction's queue can admit another command at commit latency `trip_ms`.
     #[must_use]
     pub fn room(&self, auction: &AuctionId, trip_ms: u64) -> bool {
         #[cfg(feature = "sim")]
@@ -138,7 +138,7 @@ impl Lanes {
         self.waiting < self.options.depth_max && self.depth(auction) < free
     }
 
-    /// Puts a command at the end of its auction's lane. Stamps of a lane never fall.
+    /// Appends a command to its auction's queue. Timestamps within a queue must not decrease.
     pub fn push(&mut self, arrived: Stamp, command: Command, ticket: Option<Ticket>) {
         let auction = command.auction.clone();
         let lane = self.lanes.entry(auction.clone()).or_default();
@@ -155,8 +155,8 @@ impl Lanes {
         }
     }
 
-    /// At most `limit` commands in fair turns: first lanes of `due` (in that order, emptied in turns among themselves),
-    /// then all others. `keep` holds on to the newest stamps of lanes that became empty (while an office is in its grace).
+    /// Dequeues up to `limit` commands round robin: first from the queues in `due`, in that order, then from all.
+    /// `keep` retains the latest timestamp of emptied queues, which the grace period needs.
     pub fn take<'a>(&mut self, limit: usize, due: impl Iterator<Item = &'a AuctionId>, keep: bool) -> Vec<Waiting> {
         let mut taken = Vec::with_capacity(limit.min(self.waiting));
         if limit == 0 || self.waiting == 0 {
@@ -176,7 +176,7 @@ impl Lanes {
         taken
     }
 
-    /// A planted mistake.
+    /// An injected bug.
     #[cfg(feature = "sim")]
     fn favour_the_hottest(&mut self) {
         if crate::sim::planted(crate::sim::Plant::HotFirst)
@@ -186,7 +186,7 @@ impl Lanes {
         }
     }
 
-    /// Moves the oldest command of a lane over; false if there was none.
+    /// Moves a queue's oldest command to `taken`. Returns `false` if the queue is empty.
     fn pop(&mut self, id: &AuctionId, taken: &mut Vec<Waiting>) -> bool {
         #[cfg(feature = "sim")]
         if crate::sim::planted(crate::sim::Plant::LaneBackwards)
@@ -213,12 +213,12 @@ impl Lanes {
         }
     }
 
-    /// Forgets the newest stamps of empty lanes: from the end of the grace on they are all at most the reading.
+    /// Drops empty queues. After the grace period none of their latest timestamps exceeds the clock.
     pub fn forget_empty(&mut self) {
         self.lanes.retain(|_, lane| lane.has_turn || !lane.queue.is_empty());
     }
 
-    /// Lanes with a backlog and the oldest stamp in each.
+    /// Each auction with a backlog, and its oldest queued timestamp.
     pub fn behind(&self) -> impl Iterator<Item = (&AuctionId, Stamp)> {
         self.turns.iter().filter_map(|id| {
             let oldest = self.lanes.get(id)?.queue.front()?;
@@ -226,7 +226,7 @@ impl Lanes {
         })
     }
 
-    /// Empties all lanes; what waited was certainly never proposed.
+    /// Removes and returns all queued commands. None of them has been proposed.
     pub fn drain(&mut self) -> Vec<Waiting> {
         self.turns.clear();
         self.waiting = 0;
@@ -254,7 +254,7 @@ mod tests {
         }
     }
 
-    /// Lanes filled in order of the text: `"aab"` is two for `a`, then one for `b`, stamped 1, 2, 3.
+    /// Builds queues from `text`: `"aab"` is two commands for `a` and one for `b`, with timestamps 1, 2, 3.
     fn filled(text: &str) -> Lanes {
         let mut lanes = Lanes::new(Options::default());
         for (k, c) in text.chars().enumerate() {
@@ -308,7 +308,7 @@ mod tests {
 
     #[test]
     fn hot_lanes_share_and_a_newcomer_finds_room() {
-        // 32 in flight a round trip of 25 ms: 51 drain in 40 ms.
+        // A window of 32 at 25 ms latency commits 51 commands in 40 ms.
         let options = Options {
             window: 32,
             ..Options::default()

@@ -1,33 +1,33 @@
-//! Office: one replica's time as leader, whole, as a value.
+//! Sans-IO leader state for one leader epoch (`Office`): admits, timestamps, queues and batches commands.
 //!
-//! An office is (term, turn). It begins with a marker that came back through the log, and from then on numbers its
-//! entries 1, 2, 3 …; a replica voids an entry that doesn't follow. So one rejected proposal voids all that was pipelined
-//! behind it, and no stamp ever outlives the office that gave it: the office ends, and the same replica takes the next
-//! turn like any other office, with a new base and a new grace.
+//! A leader epoch is (Raft term, turn). It starts when its marker, a no-op entry, is applied. Its entries are numbered
+//! 1, 2, 3 and so on, and replicas void any entry that is out of sequence. One rejected proposal therefore voids
+//! everything pipelined behind it, and no timestamp outlives its epoch. The same replica then starts the next turn,
+//! with a new base time and grace period.
 //!
 //! ```text
-//!   sockets --submit--> door, stamp, lane ---.                        what the runtime does with it:
-//!                                            |  next_entry --> Entry --> Log::propose
-//!   runtime --look every few ms ------------>|
-//!                                            |  settle     <-- applied | void | not logged | unknown
-//!   waiters <--(W, Reply)--------------------'  lose       <-- another leads, or a proposal failed
+//!   sockets --submit--> admit, timestamp, queue ---.
+//!                                                  |  next_entry --> Entry --> Log::propose
+//!   runtime --poll every few ms ------------------>|
+//!                                                  |  settle     <-- applied | void | not logged | unknown
+//!   waiters <--(W, Reply)--------------------------'  lose       <-- leadership lost, or a proposal failed
 //! ```
 //!
-//! This is the decision half of the proposer: every method takes the monotonic time and the applied shard, and returns
-//! what is to be done. `proposer` is the other half: it owns the lock around this value, the task and the futures. The
-//! simulation in `sim` drives this very code through crashes, freezes, cuts and lost quorums in virtual time.
+//! Methods take the monotonic time and the applied shard, and return what to do. `proposer` owns the lock, the task and
+//! the futures. `sim` drives this same code through crashes, freezes, partitions and quorum loss in virtual time.
 //!
-//! What a command meets, in this order, under one lock: the *applied table* (it was judged before: the same verdict), the
-//! *pending map* (it is on its way: join), an *early refusal* (an absorbing fact: `low`, `closed`), the *door* (room
-//! on the disk? in the lane?), the stamp, the lane. A disk that is short of room refuses only at the door: what was judged
-//! keeps its verdict, and what is on its way goes on.
+//! A command passes these steps under one lock:
 //!
-//! In the grace, the clock stands at `base`; a command sent again is stamped with the larger of its auction's watermark
-//! and its lane's newest stamp. For most auctions that is `base`; for one whose lane was behind when the old leader fell
-//! it is less, and entries name it in `behind` until the grace ends: else its own close would overtake the bids that the
-//! old leader had stamped in time and the edges are sending again.
+//! 1. The idempotency table: an executed command gets its original verdict.
+//! 2. The pending map: a retry joins the command that is already queued or in flight.
+//! 3. Early refusal, for conditions that cannot be undone (`low`, `closed`).
+//! 4. Admission control: disk space and queue capacity. A full disk therefore rejects only new commands.
+//! 5. Timestamping and queueing.
 //!
-//! Deliberately absent: clocks, tasks, channels, the log.
+//! During the grace period the clock stays at `base`. A command's timestamp is then the larger of its auction's
+//! watermark and its queue's latest timestamp. That is usually `base`, but it is lower for an auction that had a
+//! backlog when the old leader failed. Entries list such auctions in `behind` until the grace period ends. Otherwise
+//! the close would overtake bids that the old leader received in time and that edges are now retrying.
 
 use super::{
     Clock,
@@ -45,16 +45,16 @@ mod sim;
 #[cfg(test)]
 mod tests;
 
-/// Bounds of clock and lanes.
+/// Limits of the clock and the queues.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Options {
-    /// Of the clock.
+    /// The clock's limits.
     pub clock: clock::Options,
-    /// Of the queues.
+    /// The queues' limits.
     pub lanes: lanes::Options,
 }
 
-/// An entry that was proposed and is not settled.
+/// An entry in flight.
 #[derive(Debug)]
 struct Flight {
     n: u64,
@@ -63,51 +63,51 @@ struct Flight {
     starts: Vec<AuctionId>,
 }
 
-/// What became of a proposal.
+/// The outcome of a proposal.
 #[derive(Clone, Copy, Debug)]
 pub enum Fate<'a> {
-    /// It came back through the log.
+    /// It was committed and applied.
     Applied(&'a Applied),
-    /// It is certainly not in the log; what its senders are told.
+    /// It is definitely not in the log. Carries the reply for its senders.
     NotLogged(&'a Reply),
-    /// It may be in the log, now or later, or never.
+    /// It may or may not be committed, now or later.
     Unknown,
 }
 
-/// Whether the office goes on after a fate.
+/// Whether the leader epoch continues after a proposal's outcome.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Goes {
-    /// It goes on.
+    /// The epoch continues.
     On,
-    /// It is over: call `lose`, and take the next turn.
+    /// The epoch has ended: call `lose`, then start the next turn.
     Over,
 }
 
-/// An entry to be proposed, with the tickets of its commands.
+/// A batch: an entry to propose, with the tickets of its commands.
 #[derive(Debug)]
 pub struct Packed {
-    /// For the log.
+    /// The log entry.
     pub entry: Entry,
-    /// By place in `entry.commands`; `None` for the leader's own.
+    /// Parallel to `entry.commands`. `None` for commands that the leader generated.
     pub tickets: Vec<Option<Ticket>>,
-    /// How much later than the pace of beats wants it, where a timer pended.
+    /// How far the entry missed the tick interval, if a timer was pending.
     pub late_ms: Option<u64>,
 }
 
-/// What an office wants to be known of it at a moment.
+/// The leader's current load.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Load {
-    /// Commands in lanes.
+    /// Queued commands.
     pub waiting: usize,
     /// Commands in flight.
     pub flying: usize,
-    /// Round trip of a proposal, smoothed, ms.
+    /// Smoothed commit latency.
     pub trip_ms: u64,
-    /// Commands that the shard drains in `lane_ms`, at that.
+    /// Commands that the shard can commit in `lane_ms` at that latency.
     pub drains: usize,
 }
 
-/// One stretch of stamping by one leader. `W` is how a sender is answered.
+/// The leader's state for one epoch. `W` is the handle used to reply to a sender.
 #[derive(Debug)]
 pub struct Office<W> {
     options: Options,
@@ -119,33 +119,33 @@ pub struct Office<W> {
     flights: VecDeque<Flight>,
     /// Commands in `flights`.
     flying: usize,
-    /// Eight times the smoothed round trip, ms.
+    /// Smoothed commit latency in milliseconds, scaled by 8 like TCP's SRTT.
     trip_x8: u64,
-    /// `at` of the newest entry proposed after the grace: timers due up to it will run when it is applied.
+    /// `at` of the latest entry proposed after the grace period. Applying it fires all timers due by then.
     covered: Option<Stamp>,
     /// Monotonic time of the newest proposal.
     last_entry: u64,
-    /// A timer pended when the newest entry was packed: the next one is due by the pace of beats.
+    /// Whether a timer was pending at the latest entry, so that the next is due within the tick interval.
     paced: bool,
-    /// Scheduled starts that are waiting or in flight, with the schedule's version.
+    /// Scheduled starts that are queued or in flight, with their schedule version.
     started: HashMap<AuctionId, u32>,
-    /// Intake is paused until then (a planned hand-over).
+    /// Admission is paused until this monotonic time, for a leadership transfer.
     shut_until: u64,
     graced: bool,
     intake: Intake,
     #[cfg(test)]
     pub(crate) plant: Option<sim::Plant>,
-    /// Stamped and not yet placed, under the plant `DecodeGap`.
+    /// Commands that are timestamped but not yet queued, under the injected bug `DecodeGap`.
     #[cfg(test)]
     decoding: Vec<(Stamp, Command, Ticket)>,
-    /// The reading when the lanes were looked at, under the plant `LanesFirst`.
+    /// The reading when the queues were scanned, under the injected bug `LanesFirst`.
     #[cfg(test)]
     seen: Stamp,
 }
 
 impl<W> Office<W> {
-    /// Takes office at monotonic `mono`, after the marker of `id` was applied to `shard`. `heard_ago_ms`: how long ago
-    /// this replica received the entry that first held the shard's `top`.
+    /// Starts epoch `id` at monotonic time `mono`, after its marker was applied to `shard`. `heard_ago_ms` is the time
+    /// since this replica received the entry that set the shard's `top`.
     #[must_use]
     pub fn take(options: Options, id: auction::Office, mono: u64, shard: &Shard, heard_ago_ms: u64) -> Self {
         let at_stake = shard.has_timers();
@@ -175,24 +175,24 @@ impl<W> Office<W> {
         }
     }
 
-    /// Its name.
+    /// The epoch's id.
     #[must_use]
     pub fn id(&self) -> auction::Office {
         self.id
     }
 
-    /// Its clock.
+    /// The epoch's clock.
     #[must_use]
     pub fn clock(&self) -> &Clock {
         &self.clock
     }
 
-    /// Of what was lost when it was taken, so much was counted by the office before; see `Clock::counted_before`.
+    /// Subtracts stall time that the previous epoch already counted. See `Clock::counted_before`.
     pub fn counted_before(&mut self, ms: u64) {
         self.clock.counted_before(ms);
     }
 
-    /// How much it has to do.
+    /// The current load.
     #[must_use]
     pub fn load(&self) -> Load {
         Load {
@@ -203,25 +203,25 @@ impl<W> Office<W> {
         }
     }
 
-    /// Nothing waits and nothing flies.
+    /// Whether nothing is queued or in flight.
     #[must_use]
     pub fn is_still(&self) -> bool {
         self.lanes.waiting() == 0 && self.flights.is_empty()
     }
 
-    /// Whether it still stands in its grace.
+    /// Whether the epoch is still in its grace period.
     #[must_use]
     pub fn in_grace(&self, mono: u64) -> bool {
         self.clock.in_grace(mono)
     }
 
-    /// Reads the clock: one look.
+    /// Advances and reads the clock.
     pub fn read(&mut self, mono: u64, shard: &Shard) -> Stamp {
         let counts = self.counts(shard);
         self.clock.read(mono, shard.top(), counts)
     }
 
-    /// Lost time matters while a timer pends or a command is under way.
+    /// A stall counts only while a timer is pending, or a command is queued or in flight.
     fn counts(&self, shard: &Shard) -> bool {
         shard.has_timers() || self.flying > 0 || self.lanes.waiting() > 0
     }
@@ -230,28 +230,28 @@ impl<W> Office<W> {
         self.trip_x8 / 8
     }
 
-    /// No new command is let in until `mono + ms`: what is inside drains, so that this replica's followers can have the
-    /// last index. Ends by itself: a hand-over that fails must not leave the shard silent.
+    /// Pauses admission until `mono + ms`, so that the queues drain and followers can catch up. The pause expires by
+    /// itself, so a failed leadership transfer cannot block the shard.
     pub fn shut(&mut self, mono: u64, ms: u64) {
         self.shut_until = mono.saturating_add(ms);
     }
 
-    /// Whether no new command is let in now.
+    /// Whether admission is paused.
     pub fn is_shut(&self, mono: u64) -> bool {
         mono < self.shut_until
     }
 
-    /// Lets commands in again at once.
+    /// Resumes admission immediately.
     pub fn reopen(&mut self) {
         self.shut_until = 0;
     }
 
-    /// What the door takes in from now on.
+    /// Sets which kinds of command are admitted.
     pub fn narrow(&mut self, intake: Intake) {
         self.intake = intake;
     }
 
-    /// A command at the door. The sender comes back with the reply if there is one now; else it waits.
+    /// Submits a command. Returns the waiter with its reply if that is immediate, and otherwise keeps it.
     pub fn submit(&mut self, mono: u64, shard: &Shard, command: Command, waiter: W) -> Option<(W, Reply)> {
         let body = body_hash(&command.action);
         let key = key_of(&command);
@@ -293,7 +293,7 @@ impl<W> Office<W> {
         None
     }
 
-    /// Whether this door is one that forgets what was judged (simulations only).
+    /// Whether the injected bug that skips deduplication is on (simulation only).
     fn forgets() -> bool {
         #[cfg(feature = "sim")]
         return crate::sim::planted(crate::sim::Plant::DoorForgets);
@@ -301,7 +301,7 @@ impl<W> Office<W> {
         false
     }
 
-    /// What another body is told while its key is pending.
+    /// The reply to a command that reuses a pending key with a different body.
     fn other_body(&self, shard: &Shard, command: &Command) -> Reply {
         #[cfg(test)]
         if self.plant == Some(sim::Plant::PendingDupBody) {
@@ -330,7 +330,7 @@ impl<W> Office<W> {
         self.lanes.room(auction, self.trip_ms())
     }
 
-    /// The stamp of a command that arrives now.
+    /// The timestamp for a command that arrives now.
     fn stamp(&self, mono: u64, shard: &Shard, auction: &AuctionId, now: Stamp) -> Stamp {
         #[cfg(test)]
         if self.plant == Some(sim::Plant::BaseForAll) {
@@ -343,9 +343,10 @@ impl<W> Office<W> {
         }
     }
 
-    /// The next entry to propose at monotonic `mono` and wall time `wall`, if there is one. To be asked again until
-    /// there is none. The clock is read *before* the lanes are looked at: every stamp given later is at least `at`, so
-    /// what `at` promises is true.
+    /// The next entry to propose, if any. Call it until it returns `None`.
+    ///
+    /// The clock is read *before* the queues are scanned. Every later timestamp is then at least `at`, which makes `at`
+    /// a valid watermark.
     pub fn next_entry(&mut self, mono: u64, wall: Wall, shard: &Shard) -> Option<Packed> {
         let at = self.read(mono, shard);
         self.end_grace(mono);
@@ -371,20 +372,19 @@ impl<W> Office<W> {
         }
     }
 
-    /// A few entries in flight are enough to keep the log busy; beyond them it is better to let an entry fill than to send
-    /// many small ones.
+    /// Whether to wait for a fuller batch. A few entries in flight keep the log busy, and many small ones cost more.
     fn is_thin(&self) -> bool {
         let Options { lanes, .. } = self.options;
         self.flights.len() >= lanes.pipeline && self.lanes.waiting() < lanes.entry_max
     }
 
-    /// Whether a look now would find something to propose. If not, the next one is when an entry comes back.
+    /// Whether polling now could produce an entry. If not, the next poll follows the completion of a proposal.
     #[must_use]
     pub fn wants_look(&self) -> bool {
         !self.is_thin() && self.flying < self.options.lanes.window
     }
 
-    /// Commands that may be proposed now.
+    /// How many commands the next entry may carry.
     fn room_in_flight(&self, beat: bool) -> usize {
         let Options { lanes, .. } = self.options;
         if self.is_thin() && !beat {
@@ -394,11 +394,11 @@ impl<W> Office<W> {
         }
     }
 
-    /// A start is no timer of the stamp clock: it is proposed *as long as* wall time is past it and it isn't applied.
+    /// Queues scheduled starts. They follow wall time, and are proposed *as long as* they are due and not applied.
     fn place_starts(&mut self, at: Stamp, wall_ms: u64, shard: &Shard) {
         let mut room = self.options.lanes.entry_max;
         if self.intake == Intake::NoBids {
-            // An auction that nobody may bid on would run for nothing: its start waits for room.
+            // Bids are being rejected, so delay starts until disk space is available.
             return;
         }
         for (auction, start_wall_ms, version) in shard.scheduled() {
@@ -428,8 +428,8 @@ impl<W> Office<W> {
         }
     }
 
-    /// A beat is wanted when a timer came due that no entry covers yet, and otherwise at a steady pace while any timer
-    /// pends, if there is anything new to promise: a clock that stands (no majority) makes no entries.
+    /// Whether a tick entry is needed: at once for a due timer that no entry covers, and periodically while any timer
+    /// is pending. A stalled clock (no quorum) produces no periodic ticks.
     fn wants_beat(&self, mono: u64, at: Stamp, shard: &Shard) -> bool {
         if self.graced || !shard.has_timers() || self.is_shut(mono) {
             return false;
@@ -440,7 +440,7 @@ impl<W> Office<W> {
         mono.saturating_sub(self.last_entry) >= self.pace() && self.covered.is_none_or(|covered| at > covered)
     }
 
-    /// Lanes with a backlog whose auction's timer is due, earliest first.
+    /// Auctions with a backlog and a due timer, earliest first.
     fn due_lanes(&self, at: Stamp, shard: &Shard) -> Vec<AuctionId> {
         #[cfg(test)]
         if self.plant == Some(sim::Plant::FairOnly) {
@@ -497,10 +497,10 @@ impl<W> Office<W> {
         }
     }
 
-    /// How much later than its pace wants it an entry goes, if the last one left a timer pending.
+    /// How far this entry missed the tick interval, if the previous entry left a timer pending.
     fn beat_late(&mut self, mono: u64, shard: &Shard) -> Option<u64> {
         let paced = std::mem::replace(&mut self.paced, !self.graced && shard.has_timers());
-        // Timers that went meanwhile take their pace with them: an idle hour is no late beat.
+        // The interval no longer applies if the timers are gone: idle time is not a late tick.
         (paced && shard.has_timers()).then(|| mono.saturating_sub(self.last_entry).saturating_sub(self.pace()))
     }
 
@@ -513,7 +513,7 @@ impl<W> Office<W> {
         }
     }
 
-    /// Auctions that must not be promised `at`: those with a backlog, and in the grace those that were behind before.
+    /// Auctions whose watermark must stay below `at`: those with a backlog, or with an inherited one during grace.
     fn behind(&self, at: Stamp, shard: &Shard) -> Vec<(AuctionId, Stamp)> {
         let mut behind: Vec<(AuctionId, Stamp)> =
             self.lanes.behind().map(|(id, oldest)| (id.clone(), oldest)).collect();
@@ -529,14 +529,14 @@ impl<W> Office<W> {
         if self.graced {
             behind.extend(shard.below(at));
         }
-        // Sorted by stamp within an auction, so that the lower of the two stays.
+        // Sorting puts each auction's lower timestamp first, and that one is kept.
         behind.sort();
         behind.dedup_by(|later, first| later.0 == first.0);
         behind
     }
 
-    /// What became of entry `n`: who waited for its commands, with their replies, goes to `out`. Fates come in the order
-    /// of the entries.
+    /// Records the outcome of entry `n`, and appends its waiters and their replies to `out`. Outcomes must arrive in
+    /// entry order.
     pub fn settle(&mut self, mono: u64, n: u64, fate: Fate<'_>, out: &mut Vec<(W, Reply)>) -> Goes {
         if self.flights.front().is_none_or(|flight| flight.n != n) {
             return Goes::Over;
@@ -574,8 +574,8 @@ impl<W> Office<W> {
         }
     }
 
-    /// The office is over: lanes and window are emptied. What waited was certainly not proposed by this office
-    /// (`unproposed`: *not judged*, or a hint where to go); what flew may yet be applied.
+    /// Ends the epoch and fails all pending commands. Queued ones were never proposed and get `unproposed` (`NotJudged`
+    /// or a leader hint). Those in flight may still be applied and get `Unknown`.
     pub fn lose(&mut self, unproposed: &Reply, out: &mut Vec<(W, Reply)>) {
         for waiting in self.lanes.drain() {
             for waiter in waiting
@@ -592,14 +592,14 @@ impl<W> Office<W> {
         self.started.clear();
     }
 
-    /// Who sent a pending command first.
+    /// The original sender of a pending command.
     #[must_use]
     pub fn waiter(&self, ticket: Ticket) -> Option<&W> {
         self.pending.first(ticket)
     }
 
-    /// When to look next (monotonic), if nothing happens before. `None`: nothing will come of itself, so an idle shard
-    /// costs nothing.
+    /// The monotonic time of the next poll, unless an event comes first. `None` means that the shard is idle and needs
+    /// no polling.
     #[must_use]
     pub fn next_look(&self, mono: u64, wall_ms: u64, shard: &Shard) -> Option<u64> {
         if self.counts(shard) || !self.flights.is_empty() {
@@ -609,18 +609,18 @@ impl<W> Office<W> {
         if self.intake == Intake::NoBids {
             return Some(mono + WALL_LOOK_MS);
         }
-        // Wall time may be stepped, so it is looked at again now and then.
+        // The wall clock can step, so check it periodically.
         Some(mono + start_wall_ms.saturating_sub(wall_ms).clamp(1, WALL_LOOK_MS))
     }
 }
 
-/// When a sender may ask again for what the disk has no room for, ms: room doesn't come back in a moment.
+/// Retry delay after a rejection for lack of disk space, which is slow to come back.
 const NO_ROOM_MS: u32 = 1_000;
 
-/// How often wall time is looked at while a start is scheduled and nothing else is going on, ms.
+/// Wall clock poll interval on an otherwise idle shard with a scheduled start.
 const WALL_LOOK_MS: u64 = 1_000;
 
-/// The cluster itself, as an actor.
+/// The actor of commands that the leader generates.
 fn system() -> Actor {
     let id = Id::parse("system").unwrap_or_else(|| unreachable!("`system` is an id"));
     Actor {

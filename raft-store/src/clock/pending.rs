@@ -1,18 +1,18 @@
-//! Pending: who waits for which command's verdict.
+//! Deduplicates queued and in-flight commands (single flight), and tracks the senders waiting for each verdict.
 //!
-//! A command that is sent again while its first sending still waits or flies must not be judged twice: it *joins* and is
-//! told the same. The key is (auction, actor, id), bound to the body: another body under a pending key is told *not
-//! judged*, because which of the two bodies the log will know is not decided yet (answering `dup_body` from here was a
-//! lie whenever the first sending was lost; plant `pending_dup_body` of the model).
+//! A retry of a pending command must not execute twice, so it *joins* the original and gets the same reply. The key is
+//! (auction, actor, id), bound to a hash of the body. A different body under a pending key gets `NotJudged`, because it
+//! is not yet known which body will be committed. Replying `dup_body` would be wrong if the original were then lost
+//! (the model's injected bug `pending_dup_body`).
 //!
 //! ```text
-//!   submit --> applied table? --> pending? --> early refusal? --> lane        (this order, under the state's read lock)
+//!   submit --> idempotency table? --> pending? --> early refusal? --> queue     (in order, under the state lock)
 //! ```
 //!
-//! The order matters: an entry leaves this map only after it was applied, so whoever looks at the applied table first,
-//! and then here, under one read lock, can't fall between the two.
+//! A command leaves this map only after it is applied. A caller that checks the idempotency table and then this map,
+//! under one read lock, therefore cannot miss it in both.
 //!
-//! Deliberately absent: channels. `W` is whatever the caller answers through.
+//! `W` is the caller's reply handle.
 
 use super::lanes::Ticket;
 use auction::{BodyHash, Command, Key};
@@ -26,7 +26,7 @@ struct Wait<W> {
     more: Vec<W>,
 }
 
-/// The pending commands of one office.
+/// The pending commands of one leader epoch.
 #[derive(Debug)]
 pub struct Pending<W> {
     keys: HashMap<Key, Ticket>,
@@ -35,19 +35,19 @@ pub struct Pending<W> {
     joiners_max: usize,
 }
 
-/// What became of a try to join.
+/// The result of `Pending::join`.
 #[derive(Debug)]
 pub enum Join<W> {
-    /// It waits with the first sending.
+    /// The sender now waits on the original command.
     Joined,
-    /// Nothing of that key is pending; here is the sender back.
+    /// The key is not pending. Returns the waiter.
     New(W),
-    /// Another body is pending under that key, or too many wait already: not judged.
+    /// The key is pending with a different body, or has too many waiters. Reply with `NotJudged`.
     Refused(W),
 }
 
 impl<W> Pending<W> {
-    /// Nothing pending; at most `joiners_max` senders wait for one command beside the first.
+    /// Creates an empty map that lets up to `joiners_max` retries join each command.
     #[must_use]
     pub fn new(joiners_max: usize) -> Self {
         Self {
@@ -58,7 +58,7 @@ impl<W> Pending<W> {
         }
     }
 
-    /// Commands pending.
+    /// Number of pending commands.
     #[must_use]
     pub fn len(&self) -> usize {
         self.waits.len()
@@ -82,7 +82,7 @@ impl<W> Pending<W> {
         Join::Joined
     }
 
-    /// A new pending command. Its key, if it has one, must not be pending.
+    /// Registers a command. Its key, if it has one, must not be pending.
     pub fn add(&mut self, key: Option<Key>, body: BodyHash, waiter: W) -> Ticket {
         self.next += 1;
         let ticket = Ticket(self.next);
@@ -107,7 +107,7 @@ impl<W> Pending<W> {
         self.waits.get(&ticket).map(|wait| &wait.first)
     }
 
-    /// All who wait for a command, which is pending no longer.
+    /// Removes a command and returns its waiters.
     pub fn settle(&mut self, ticket: Ticket) -> impl Iterator<Item = W> + use<W> {
         let wait = self.waits.remove(&ticket);
         if let Some(key) = wait.as_ref().and_then(|wait| wait.key.as_ref()) {
@@ -117,7 +117,7 @@ impl<W> Pending<W> {
             .flat_map(|wait| std::iter::once(wait.first).chain(wait.more))
     }
 
-    /// All who wait for anything; nothing is pending any longer.
+    /// Removes all commands and returns their waiters.
     pub fn drain(&mut self) -> impl Iterator<Item = W> + use<W> {
         self.keys.clear();
         let waits = std::mem::take(&mut self.waits);
@@ -127,7 +127,7 @@ impl<W> Pending<W> {
     }
 }
 
-/// The key of a command, if it has an id.
+/// A command's idempotency key, if it has an id.
 #[must_use]
 pub fn key_of(command: &Command) -> Option<Key> {
     let id = command.id.clone()?;

@@ -1,30 +1,27 @@
-//! The proposer: the only writer of a shard, as a task.
+//! The proposer: the task that turns a shard's commands into log entries while its replica leads.
 //!
-//! `Office` decides; this file owns what decisions need: the lock that makes door, stamp and place one step, the task
-//! that looks at the clock, and the futures of entries in flight.
+//! `Office` makes the decisions. This module supplies the I/O: the lock that makes admission, timestamping and queueing
+//! atomic, the task that polls the clock, and the futures of in-flight entries.
 //!
 //! ```text
-//!   submit (any task) --- state.read, office.lock: known? pending? early? room, stamp, lane ---> wakes the task
+//!   submit (any task) --- state.read, office.lock: deduplicate, admit, timestamp, enqueue ---> wakes the task
 //!                                                                                               |
-//!   task: look -> pack -> Log::propose ... up to `window` commands in flight ... -> settle -> Reply to each sender
-//!           ^--- every look_ms while there are timers or work; not at all while there are none
+//!   task: poll -> batch -> Log::propose ... up to `window` commands in flight ... -> settle -> Reply to each sender
+//!           ^--- every look_ms while there are timers or commands, and never otherwise
 //! ```
 //!
-//! One lock a shard, not one a lane: the door holds it for 2-4 µs (measured with the shard's look-ups, beside busy
-//! builds), so 50,000 commands a second on one shard keep it an eighth of the time; a lock for each lane would still need
-//! the shard's for the clock and the room.
+//! There is one lock per shard. Admission holds it for 2-4 µs (measured on a busy machine, including the shard's
+//! lookups), so 50,000 commands a second occupy it an eighth of the time. Per-queue locks would still need a shard lock
+//! for the clock and the shared budget.
 //!
-//! Locks are taken in one order, state before office, and never held over an await. `apply` takes only the state's; what
-//! it did comes back as the result of a proposal, so nothing is answered from inside `apply`.
+//! The lock order is state, then office, and neither is held across an await. `apply` takes only the state lock and
+//! never replies to senders; its output returns as the result of the proposal.
 //!
-//! A reign goes: leadership -> marker proposed and applied -> `Office::take` -> looks -> the office is over, because
-//! another replica leads (senders are told where to go) or because a proposal failed (the next turn is taken at once; a
-//! short wait keeps a log that refuses everything from being asked in a loop).
+//! On election the task commits an epoch marker, calls `Office::take`, and polls until the leader epoch ends. If
+//! another replica leads, senders get a leader hint. If a proposal failed, the next epoch starts after a short backoff.
 //!
-//! While leadership goes from one replica to another, commands wait at the door, here or there, instead of being sent away to
-//! come back every few ms: with hundreds of senders that is what kept a new leader from taking office.
-//!
-//! Deliberately absent: rules, the clock's arithmetic, openraft. Also absent: `client_write`; see `port::Log`.
+//! During a leader change, commands wait briefly at admission instead of being rejected. Otherwise hundreds of senders
+//! retrying every few milliseconds keep the new leader from starting its epoch.
 
 mod reign;
 
@@ -55,43 +52,43 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, Span};
 
-/// Longest pause of intake for a planned hand-over.
+/// Maximum admission pause for a leadership transfer.
 pub const SHUT_MAX: Duration = Duration::from_millis(50);
 
-/// Longest wait at the door of a command that can't be told where to go: somebody takes office by then, or nobody will soon.
+/// Maximum wait at admission while there is no leader to redirect to. An election normally finishes by then.
 const DOOR_MAX: Duration = Duration::from_millis(100);
 
 /// Wall time: the median of what the nodes report, with its error.
 pub type Wall = Arc<dyn Fn() -> auction::Wall + Send + Sync>;
 
-/// A leader's clock, as told to edges.
+/// A leader's clock reading, as sent to edges.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Reading {
-    /// The office that reads.
+    /// The leader epoch that took the reading.
     pub office: auction::Office,
-    /// The reading.
+    /// The current shard time.
     pub now: Stamp,
-    /// The newest applied stamp.
+    /// The latest applied timestamp.
     pub top: Stamp,
-    /// Whether any timer pends: if none does, nobody waits for this clock.
+    /// Whether any timer is pending. If not, nothing depends on this clock.
     pub timers: bool,
-    /// Commands that the shard drains in `lane_ms`: edges hold back what is more.
+    /// Flow-control credit: how many commands the shard commits in `lane_ms`. Edges queue any excess.
     pub drains: u32,
 }
 
-/// A sender that waits.
+/// A sender waiting for its reply.
 struct Waiter {
     reply: oneshot::Sender<Reply>,
     span: Span,
 }
 
-/// What the door says.
+/// An admission decision.
 enum Door {
-    /// The answer, or why there is none.
+    /// An immediate reply.
     Said(Reply),
-    /// It is inside, and will be answered.
+    /// Admitted. The reply arrives on this channel.
     In(oneshot::Receiver<Reply>),
-    /// Somebody will take office soon, here or elsewhere. With what is said if nobody does.
+    /// A leader change is in progress. Carries the command to retry, and the reply to use on timeout.
     Between(Command, Reply),
 }
 
@@ -101,25 +98,25 @@ struct Shared {
     log: Arc<dyn Log>,
     wall: Wall,
     time: Time,
-    /// `None` while this replica is not in office. Taken after the state's lock.
+    /// `None` outside a leader epoch. Lock it after the state lock.
     office: Mutex<Option<Office<Waiter>>>,
-    /// Wakes the task: there is something in a lane.
+    /// Wakes the task when a command is queued.
     work: Notify,
-    /// Wakes who waits for the office to be still.
+    /// Notified when nothing is queued or in flight.
     still: Notify,
-    /// Wakes who waits at the door: it may say something else now.
+    /// Wakes commands waiting at admission, because the decision may have changed.
     door: Notify,
-    /// Held in offices that are over, ms.
+    /// Total stall time of finished epochs, in milliseconds.
     held_before: AtomicU64,
-    /// What the door takes in; see `Intake`.
+    /// The admission level, an `Intake`.
     intake: AtomicU8,
-    /// Held in offices that ended where they began, and where that was: the next one taken there counts from the same
-    /// moment as they did, and only what is more is new. (Else an hour of elections is told as many hours.)
+    /// The `top` at which recent epochs ended without advancing it, and their stall time. The next epoch at that `top`
+    /// measures from the same instant and subtracts this, or repeated elections would count one outage many times.
     stretch: Mutex<(Stamp, u64)>,
     stop: CancellationToken,
 }
 
-/// The way to a shard's proposer. Dropping it stops the task.
+/// Handle to a shard's proposer. Dropping it stops the task.
 pub struct ProposerHandle {
     shared: Arc<Shared>,
     task: Mutex<Option<JoinHandle<()>>>,
@@ -129,7 +126,7 @@ pub struct ProposerHandle {
 pub struct Proposer;
 
 impl Proposer {
-    /// Starts the task of one shard's replica: idle until its replica leads. Needs a tokio runtime around it.
+    /// Spawns the proposer of one replica, which is idle until the replica leads. Requires a tokio runtime.
     pub fn spawn(shard: ShardId, log: Arc<dyn Log>, options: Options, time: Time, wall: Wall) -> ProposerHandle {
         let shared = Arc::new(Shared {
             shard,
@@ -155,7 +152,7 @@ impl Proposer {
 }
 
 impl ProposerHandle {
-    /// A command, to its verdict (or to what is none: see `Reply`). Dropping the future takes nothing back.
+    /// Submits a command and waits for its verdict or another `Reply`. Dropping the future does not cancel the command.
     pub async fn submit(&self, command: Command) -> Reply {
         let span = tracing::info_span!("shard.submit", shard = self.shared.shard.0, auction = %command.auction);
         let reply = self.shared.submit(command, span.clone()).instrument(span).await;
@@ -163,7 +160,7 @@ impl ProposerHandle {
         reply
     }
 
-    /// The clock, if this replica is in office. A look, like every reading.
+    /// Advances and reads the shard's clock. Returns `None` outside a leader epoch.
     pub fn reading(&self) -> Option<Reading> {
         let state = self.shared.log.state().read();
         let mut office = self.shared.office.lock();
@@ -178,14 +175,14 @@ impl ProposerHandle {
         })
     }
 
-    /// Real time that did not count while this replica was in office, ms, over all its offices.
+    /// Total clock stall time over all of this replica's leader epochs.
     pub fn held_total_ms(&self) -> u64 {
         let office = self.shared.office.lock();
         let now = office.as_ref().map_or(0, |office| office.clock().held_total_ms());
         self.shared.held_before.load(Ordering::Relaxed) + now
     }
 
-    /// Whether this replica, in office, lost so much time lately that another one should lead (see `clock::Options`).
+    /// Whether the clock recently stalled so much that another replica should lead (see `clock::Options`).
     pub fn is_strained(&self) -> bool {
         self.shared
             .office
@@ -194,14 +191,14 @@ impl ProposerHandle {
             .is_some_and(|office| office.clock().is_strained())
     }
 
-    /// Whether nothing waits here and nothing flies. To be asked under the state's lock, if that is wanted too.
+    /// Whether nothing is queued or in flight. A caller that also needs the state lock must take it first.
     pub fn is_still(&self) -> bool {
         self.shared.office.lock().as_ref().is_none_or(Office::is_still)
     }
 
-    /// Pauses intake (at most `SHUT_MAX`) until nothing waits or flies, so that a hand-over finds a follower with the
-    /// last index. True if it became still; intake comes back by itself in any case, so a hand-over that fails leaves
-    /// no silent shard.
+    /// Pauses admission and waits for the queues to drain, so that a leadership transfer finds an up-to-date follower.
+    /// Returns whether they drained. Admission resumes after `SHUT_MAX` in any case, so a failed transfer cannot block
+    /// the shard.
     pub async fn quiesce(&self) -> bool {
         let shut_ms = u64::try_from(SHUT_MAX.as_millis()).unwrap_or(u64::MAX);
         match self.shared.office.lock().as_mut() {
@@ -220,7 +217,7 @@ impl ProposerHandle {
         tokio::time::timeout(SHUT_MAX, becomes_still).await.is_ok()
     }
 
-    /// Ends a pause of intake at once.
+    /// Resumes admission immediately.
     pub fn reopen(&self) {
         if let Some(office) = self.shared.office.lock().as_mut() {
             office.reopen();
@@ -229,15 +226,15 @@ impl ProposerHandle {
         self.shared.work.notify_one();
     }
 
-    /// Narrows the door, or widens it again: a disk that is short of room takes in less.
+    /// Sets the admission level. A node that is low on disk space admits fewer kinds of command.
     pub fn narrow(&self, intake: Intake) {
         if self.shared.intake.swap(intake as u8, Ordering::Relaxed) != intake as u8 {
-            // Starts that came due meanwhile are looked at.
+            // Scheduled starts may have become due in the meantime.
             self.shared.work.notify_one();
         }
     }
 
-    /// Stops the task; what waits is told that it was not judged, what flies that its outcome is unknown.
+    /// Stops the task. Queued commands are not executed, and in-flight commands get `Unknown`.
     pub async fn shutdown(&self) {
         self.shared.stop.cancel();
         let task = self.task.lock().take();
@@ -270,14 +267,14 @@ impl Shared {
         let hoped = crate::sim::planted(crate::sim::Plant::AckBeforeCommit).then(|| self.hoped(&command));
         let until = Instant::now() + DOOR_MAX;
         let waits = loop {
-            // Before the look: what changes after it is heard.
+            // Register before checking, so that no change is missed.
             let turns = self.door.notified();
             match self.knock(command, &span) {
                 Door::Said(reply) => return reply,
                 Door::In(waits) => break waits,
                 Door::Between(_, otherwise) if Instant::now() >= until => return otherwise,
                 Door::Between(again, _) => {
-                    // A door that was shut for a hand-over opens by itself; nobody says so.
+                    // A pause for a leadership transfer expires without a notification.
                     let _ = tokio::time::timeout_at(until.min(Instant::now() + SHUT_MAX), turns).await;
                     command = again;
                 }
@@ -287,11 +284,11 @@ impl Shared {
         if let Some(hoped) = hoped {
             return hoped;
         }
-        // The sender goes away without an answer only if the task died: nobody knows what became of it.
+        // The channel closes without a reply only if the task died, so the outcome is unknown.
         waits.await.unwrap_or(Reply::Unknown)
     }
 
-    /// A command at the door.
+    /// One admission attempt.
     fn knock(&self, command: Command, span: &Span) -> Door {
         let (reply, waits) = oneshot::channel();
         let waiter = Waiter {
@@ -313,14 +310,14 @@ impl Shared {
                 (None, _) => office.wants_look(),
             }
         };
-        // Not for each of a crowd's bids, to find that it must wait.
+        // Under load, avoid waking the task for every bid when it cannot propose anyway.
         if look {
             self.work.notify_one();
         }
         Door::In(waits)
     }
 
-    /// A planted mistake's answer: what will become of a command, if nothing comes between.
+    /// For the injected bug `AckBeforeCommit`: the verdict that a command would get if it were applied now.
     #[cfg(feature = "sim")]
     fn hoped(&self, command: &Command) -> Reply {
         let mut shard = self.log.state().read().shard.clone();
@@ -339,11 +336,11 @@ impl Shared {
         }
     }
 
-    /// What is said while this replica is not in office.
+    /// The admission decision outside a leader epoch.
     fn elsewhere(&self, command: Command) -> Door {
         let now = *self.log.leadership().borrow();
         match now.leader {
-            // It will take office here: to name anyone would send them away, or back.
+            // This replica is about to start its epoch, so a redirect would only bounce the sender.
             _ if now.leading || now.elected => Door::Between(command, Reply::NotJudged),
             Some(_) => Door::Said(not_leader(now)),
             None => Door::Between(command, not_leader(now)),

@@ -1,82 +1,76 @@
-//! The clock of a shard: time that a majority witnessed.
+//! The leader's bounded clock: estimates shard time between committed entries.
 //!
-//! An auction ends at a moment, and everybody must agree which bids came before it. Whose moment? A wall clock may step,
-//! drift or lie; a leader's own monotonic clock dies with the leader, and goes on counting while the leader is frozen,
-//! cut off, or already deposed. Each of these would eat bidding time that nobody could use, or give some back to those
-//! who were lucky. So **consensus drives time; time does not drive consensus**: the shard's clock is a number in the
-//! replicated state, `top`, and only committed entries move it. What this file holds is the leader's *reading*: its
-//! guess, between two entries, of what the next one will say.
+//! All replicas must agree on which bids arrived before an auction's deadline. A wall clock can step or drift. A
+//! leader's monotonic clock is lost with the leader, and keeps running while it is frozen, partitioned or deposed.
+//! Either would consume bidding time that bidders could not use, or give extra time to some. So **consensus drives
+//! time**: the shard's clock is a number in the replicated state, `top`, and only committed entries advance it. This
+//! file computes the leader's *reading*, which becomes the timestamp of the next command or entry.
 //!
 //! ```text
 //!                            <= hold_ms
 //!            top             reading          real time
 //!   ----------|-----------------|-----------------|------->  ms
-//!   committed ^                 ^ bids are        ^ what the leader's
-//!   by a majority                 stamped here      own clock would say
-//!                                                   (its start is forgotten)
+//!   committed ^                 ^ bids get this   ^ the leader's
+//!   by a quorum                   timestamp         unbounded clock
 //! ```
 //!
-//! # The argument
-//! **It never runs fast.** Each step of the reading is at most the real time since the last one. A sum of such steps is
-//! at most the real time of the sum.
+//! # Invariants
+//! **It never runs fast.** Each step is at most the real time since the previous read, so the same holds for any sum of
+//! steps.
 //!
-//! **It never goes back.** Within an office steps are not negative. A new office starts at `base`, the `top` that its
-//! replica has applied after its own marker came back through the log: at least every stamp that ever counted.
+//! **It never goes back.** Steps within a leader epoch are non-negative. A new epoch starts at `base`, the value of
+//! `top` once its marker entry is applied, which is at least every committed timestamp.
 //!
-//! **An outage eats at most `hold_ms`.** The reading never gets further ahead of the newest *applied* stamp than that.
-//! A leader that lost its majority reads on for `hold_ms`, then stands. When the majority is back, the clock goes on
-//! from where it stood: the outage did not happen, as far as bidding time is concerned.
+//! **An outage consumes at most `hold_ms`.** The reading never leads the latest *applied* timestamp by more. A leader
+//! without a quorum advances for `hold_ms` and then stalls. When the quorum returns the clock resumes from there, so
+//! the remainder of the outage costs no bidding time.
 //!
-//! **A freeze eats at most `step_ms`.** Between two looks the reading advances at most so much, however long the process
-//! was stopped. For this to hold *every reading is a look*: a socket that stamps a bid and the proposer that packs an
-//! entry go through the same bounded step, under one lock. (Bounding only the proposer's looks lets the first bid after
-//! a freeze of a second be stamped a second late; the simulation's plant `look_by_proposer`.)
+//! **A process freeze consumes at most `step_ms`.** One read advances the clock by at most that much. *Every* read must
+//! take this bounded step, under one lock, whether it timestamps a bid or a batch. If only the proposer's reads were
+//! bounded, the first bid after a one-second freeze would be timestamped a second late (`Plant::LookByProposer`).
 //!
-//! **Where a bound is met, the clock re-anchors.** It forgets the time that it may not count and goes on from there. The
-//! natural way to write it, `min(base + elapsed, top + hold_ms)`, *remembers* that time: as soon as `top` moves, the
-//! reading jumps by up to `hold_ms` at each entry until it has caught up, and eats the whole outage in bites (plant
-//! `clamp`).
+//! **At a bound, the clock re-anchors.** It discards the time that it may not count. The obvious formula, `min(base +
+//! elapsed, top + hold_ms)`, keeps that time. Once `top` advances, it jumps by up to `hold_ms` per entry until it has
+//! consumed the whole outage (`Plant::Clamp`).
 //!
-//! **A change of leader eats nothing.** For `grace_ms` after taking office the clock stands at `base`, while edges send
-//! again what the old leader never answered; those commands are judged at `base`, as if the interregnum had not been.
-//! Real time counts from the *end* of the grace: counting from its beginning (plant `elapsed_in_grace`) makes the clock
-//! jump by the grace when it ends.
+//! **A leader change consumes nothing.** For the first `grace_ms` of an epoch the clock stays at `base`, while edges
+//! retry commands that got no response. Those commands execute at `base`, as if there had been no failover. Real time
+//! counts from the *end* of the grace period, or the clock would jump when it ends (`Plant::ElapsedInGrace`).
 //!
-//! **What was lost is told.** Time that really passed but did not count is summed over re-anchors, and declared as a
-//! `Hold` in the log once the sum is over `declare_ms` and the clock moves again. Summed, because a slow majority loses
-//! a few ms at every look, none of which alone would ever be worth telling (plant `held_each`). Time counts as lost only
-//! while it mattered: while a timer pends, or a command is in flight; the caller says so.
+//! **Stalls are logged.** Discarded time is accumulated, and logged as a `Hold` once it exceeds `declare_ms` and the
+//! clock advances again. It must be accumulated because a slow quorum loses a few milliseconds on every read, each
+//! below the threshold (`Plant::HeldEach`). It counts only while a timer is pending or a command is in flight, as
+//! reported by the caller.
 //!
-//! What is left to trust: that the monotonic clock of one machine, over the tens of milliseconds between two entries,
-//! isn't off by much. Comparing the rates of nodes is not this file's business.
+//! The remaining assumption is that one machine's monotonic clock is roughly right over the tens of milliseconds
+//! between entries. `compare` checks that.
 //!
-//! Deliberately absent: any clock. Real time is an argument, in monotonic ms from an origin of the caller's choice, so
-//! that a test can run years of faults in a second.
+//! This module reads no clock. Callers pass monotonic milliseconds from any origin, so tests run in virtual time.
 
 use auction::{Hold, Stamp};
 
 /// The bounds of the clock, all in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Options {
-    /// How far the reading may run ahead of the newest applied stamp: the most that an outage can eat.
+    /// Maximum lead of the reading over the latest applied timestamp. Bounds the time that an outage consumes.
     pub hold_ms: u64,
-    /// How far it may advance between two looks: the most that a frozen process can eat.
+    /// Maximum advance per read. Bounds the time that a process freeze consumes.
     pub step_ms: u64,
-    /// How long a new office stands at its base, for edges to send again what is unanswered.
+    /// How long a new leader epoch's clock stays at its base, so that edges can retry.
     pub grace_ms: u64,
-    /// A pending timer makes an entry at least this often.
+    /// Maximum interval between entries while a timer is pending. Tick entries fill the gaps.
     pub beat_ms: u64,
-    /// The pace of beats where commits take over `slow_ms`: so that the reading seldom meets `hold_ms`.
+    /// Replaces `beat_ms` while commits take longer than `slow_ms`, so that the reading rarely reaches `hold_ms`.
     pub slow_beat_ms: u64,
-    /// A round trip over this is slow.
+    /// Commit latency above which `slow_beat_ms` applies.
     pub slow_ms: u64,
-    /// The proposer looks this often while it has work or timers.
+    /// The proposer's poll interval while it has commands or timers.
     pub look_ms: u64,
-    /// Lost time is declared once its sum is over this.
+    /// Accumulated stall time above which a stall is logged.
     pub declare_ms: u64,
-    /// Lost time is judged over stretches of this length,
+    /// Window over which the stall ratio is measured.
     pub strain_ms: u64,
-    /// and where more than this share of one was lost, another replica may do better.
+    /// Stall ratio above which leadership should move to another replica.
     pub strain_percent: u64,
 }
 
@@ -97,36 +91,36 @@ impl Default for Options {
     }
 }
 
-/// The reading of one office's clock. See the module's narrative.
+/// The bounded clock of one leader epoch. The module docs give its invariants.
 #[derive(Clone, Debug)]
 pub struct Clock {
     options: Options,
     base: Stamp,
     reading: Stamp,
-    /// Monotonic time of the last look.
+    /// Monotonic time of the last read.
     last: u64,
-    /// Monotonic time at which the grace ends and the clock begins to run.
+    /// Monotonic time at which the grace period ends and the clock starts.
     stands_until: u64,
-    /// Lost and not yet declared.
+    /// Stall time that has not been declared yet.
     lost: u64,
-    /// Where the clock stood when it last lost time.
+    /// The reading at the most recent stall.
     stood: Stamp,
-    /// Ready for the next entry, which takes them all; see `HOLDS_MAX`.
+    /// Stalls to log in the next entry, at most `HOLDS_MAX`.
     holds: Vec<Hold>,
-    /// All that was lost in this office, declared or not.
+    /// Total stall time in this epoch, declared or not.
     held_total: u64,
     strain: Strain,
     #[cfg(test)]
     pub(crate) plant: Option<Plant>,
 }
 
-/// How much was lost lately.
+/// Tracks the share of time that the clock was stalled, in fixed windows.
 #[derive(Clone, Copy, Debug)]
 struct Strain {
-    /// When the present stretch began (monotonic), and what had been lost by then.
+    /// Monotonic start of the current window. `held` is the total stall time at that point.
     since: u64,
     held: u64,
-    /// The verdict on the stretch before.
+    /// Whether the previous window exceeded the limit.
     over: bool,
 }
 
@@ -140,27 +134,27 @@ impl Strain {
     }
 }
 
-/// Holds that wait for an entry. An entry goes at least every beat while time counts, so this is never met in practice;
-/// over it holds are merged into the newest.
+/// Maximum stalls queued for the next entry; any more are merged into the last. Tick entries keep the queue far shorter
+/// in practice.
 const HOLDS_MAX: usize = 64;
 
-/// Known mistakes, for tests that prove the checks.
+/// Injected bugs that the tests must catch.
 #[cfg(test)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Plant {
     /// `min(base + elapsed, top + hold_ms)` instead of re-anchoring.
     Clamp,
-    /// A socket's reading is not bounded by `step_ms`.
+    /// Reads at admission are not bounded by `step_ms`.
     LookByProposer,
-    /// Real time counts from the taking of office.
+    /// Real time counts from the start of the epoch instead of the end of the grace period.
     ElapsedInGrace,
-    /// A hold is declared only when one re-anchor alone is over `declare_ms`.
+    /// A stall is logged only if a single read loses more than `declare_ms`.
     HeldEach,
 }
 
 impl Clock {
-    /// The clock of an office taken at monotonic `mono`, from the applied `base`. `lost_ms`: real time that had already
-    /// passed since `base` was heard of, or `None` if nothing was at stake then.
+    /// Starts an epoch's clock at `base`, at monotonic time `mono`. `lost_ms` is the real time since this replica
+    /// received `base`, or `None` if no timer was pending.
     #[must_use]
     pub fn take(options: Options, base: Stamp, mono: u64, lost_ms: Option<u64>) -> Self {
         let lost = lost_ms.map_or(0, |ms| ms.saturating_add(options.grace_ms));
@@ -190,8 +184,8 @@ impl Clock {
         }
     }
 
-    /// Reads the clock: one look. `top` is the newest applied stamp; `counts` tells whether time that is lost now
-    /// matters to anyone (a timer pends, or a command is in flight).
+    /// Advances the clock by one bounded step and returns it. `top` is the latest applied timestamp. `counts` is
+    /// whether a stall matters now, because a timer is pending or a command is in flight.
     pub fn read(&mut self, mono: u64, top: Stamp, counts: bool) -> Stamp {
         self.look(mono, top, counts, self.options.step_ms)
     }
@@ -261,7 +255,7 @@ impl Clock {
         }
     }
 
-    /// A reading by a socket. The same as `read`; only the planted mistake makes them differ.
+    /// Reads the clock for a command at admission. Identical to `read`, except under an injected bug.
     pub(crate) fn read_at_door(&mut self, mono: u64, top: Stamp, counts: bool) -> Stamp {
         #[cfg(test)]
         if self.plant == Some(Plant::LookByProposer) {
@@ -270,55 +264,55 @@ impl Clock {
         self.read(mono, top, counts)
     }
 
-    /// Whether the office still stands in its grace.
+    /// Whether the epoch is still in its grace period.
     #[must_use]
     pub fn in_grace(&self, mono: u64) -> bool {
         mono < self.stands_until
     }
 
-    /// Monotonic time at which the grace ends.
+    /// Monotonic time at which the grace period ends.
     #[must_use]
     pub fn grace_ends(&self) -> u64 {
         self.stands_until
     }
 
-    /// Where this office began.
+    /// The shard time at which this epoch began.
     #[must_use]
     pub fn base(&self) -> Stamp {
         self.base
     }
 
-    /// The last reading, without a look.
+    /// The last reading, without advancing the clock.
     #[must_use]
     pub fn last_reading(&self) -> Stamp {
         self.reading
     }
 
-    /// Whether too much was lost in the last whole stretch of `strain_ms`: a reason to hand leadership over.
+    /// Whether the stall ratio exceeded the limit in the last full `strain_ms` window. If so, leadership should move.
     #[must_use]
     pub fn is_strained(&self) -> bool {
         self.strain.over
     }
 
-    /// Whether the last look was at `mono`.
+    /// Whether the last read was at `mono`.
     #[cfg(test)]
     pub(crate) fn looked_at(&self, mono: u64) -> bool {
         self.last == mono || self.in_grace(mono)
     }
 
-    /// Holds to declare in the next entry.
+    /// Takes the stalls to log in the next entry.
     pub fn take_holds(&mut self) -> Vec<Hold> {
         std::mem::take(&mut self.holds)
     }
 
-    /// Of what was lost when this office was taken, `ms` are in the total of an office before it: it ended without moving
-    /// `top`, so both count from the same moment. Changes totals only: what is declared is what the log doesn't know yet.
+    /// Subtracts `ms` of stall time that the previous epoch already counted. That epoch ended without advancing `top`,
+    /// so both measure from the same instant. Only the totals change, because the log has not recorded that stall yet.
     pub fn counted_before(&mut self, ms: u64) {
         self.held_total = self.held_total.saturating_sub(ms);
         self.strain.held = self.held_total;
     }
 
-    /// Milliseconds lost in this office so far, interregnum and grace included.
+    /// Total stall time in this epoch, including the failover and the grace period.
     #[must_use]
     pub fn held_total_ms(&self) -> u64 {
         self.held_total
@@ -344,7 +338,7 @@ mod tests {
         strain_percent: 5,
     };
 
-    /// One row a look: `(mono, top, reading after it)`.
+    /// Each row is one read: `(mono, top, expected reading)`.
     fn check(rows: &[(u64, u64, u64)]) -> Clock {
         let mut clock = Clock::take(O, Stamp(1000), 0, Some(0));
         for &(mono, top, reading) in rows {
@@ -376,11 +370,11 @@ mod tests {
             (250, 1000, 1100),
             (300, 1000, 1150),
             (350, 1000, 1200),
-            (400, 1000, 1200), // 200 ahead of top: stands
+            (400, 1000, 1200), // 200 ahead of top: stalled
             (900, 1000, 1200),
-            (905, 1200, 1205), // top moved: goes on from there, the half second never was
+            (905, 1200, 1205), // top advanced: resumes, and the stall is discarded
         ]);
-        // Interregnum 0 + grace 150, told when the clock first moved; then 550 at 1200.
+        // Failover 0 + grace 150, declared when the clock first advanced; then 550 at 1200.
         assert_eq!(
             clock.take_holds(),
             [
@@ -451,7 +445,7 @@ mod tests {
         assert!(!live(4_000, 5));
     }
 
-    /// What may happen between two looks: real time passes, and `top` catches up by a share of what is ahead.
+    /// Generates reads as (elapsed real time, percentage by which `top` catches up, whether at admission).
     fn life() -> impl Strategy<Value = Vec<(u64, u64, bool)>> {
         proptest::collection::vec(
             (prop_oneof![8 => 0u64..12, 1 => 0u64..3000], 0u64..=100, any::<bool>()),
@@ -459,7 +453,7 @@ mod tests {
         )
     }
 
-    /// Runs a life and tells the first broken promise.
+    /// Runs the reads and returns the first violated invariant.
     fn live(looks: &[(u64, u64, bool)], plant: Option<Plant>) -> Result<(), String> {
         let mut clock = Clock::take(O, Stamp(500), 0, Some(40));
         clock.plant = plant;

@@ -1,9 +1,7 @@
-//! A node's own two clocks: one that only counts, and one that says what people's clocks say.
+//! A node's monotonic and wall clocks, behind a trait so that tests can make them drift, jump or stop.
 //!
-//! A seam, so that a test can give a node a clock that runs at another rate, jumps or stands. Timers (elections, looks)
-//! stay the runtime's: a node whose clock is wrong still acts, and its peers must see that it is wrong.
-//!
-//! Deliberately absent: judgement (`compare`), and any bound (`reading`).
+//! Timers for elections and polling use the runtime's clock. A node with a faulty clock therefore keeps running, and
+//! its peers must detect the fault (`compare`).
 
 use std::{
     fmt,
@@ -12,11 +10,11 @@ use std::{
 };
 use tokio::time::Instant;
 
-/// Where a node's time comes from.
+/// A source of monotonic and wall time.
 pub trait Source: Send + Sync + fmt::Debug {
-    /// Microseconds from an origin of its own choice; should never go back.
+    /// Microseconds since an arbitrary origin. Should never decrease.
     fn mono_us(&self) -> u64;
-    /// Microseconds since the Unix epoch, by this node.
+    /// Microseconds since the Unix epoch, by this node's clock.
     fn wall_us(&self) -> u64;
 }
 
@@ -25,19 +23,19 @@ pub trait Source: Send + Sync + fmt::Debug {
 pub struct Time(Arc<dyn Source>);
 
 impl Time {
-    /// Clocks that aren't the machine's.
+    /// Uses `source` instead of the system clocks.
     #[must_use]
     pub fn of(source: Arc<dyn Source>) -> Time {
         Time(source)
     }
 
-    /// Monotonic, in microseconds.
+    /// Monotonic time in microseconds.
     #[must_use]
     pub fn mono_us(&self) -> u64 {
         self.0.mono_us()
     }
 
-    /// Monotonic, in milliseconds.
+    /// Monotonic time in milliseconds.
     #[must_use]
     pub fn mono_ms(&self) -> u64 {
         self.0.mono_us() / 1_000
@@ -51,13 +49,13 @@ impl Time {
 }
 
 impl Default for Time {
-    /// The machine's.
+    /// The system clocks.
     fn default() -> Time {
         Time(Arc::new(Machine::default()))
     }
 }
 
-/// The origin is the first look, so that it is one of the runtime that looks (a paused one has a clock of its own).
+/// The system clocks. The origin is set on first use, so it comes from the calling runtime, whose clock may be paused.
 #[derive(Debug, Default)]
 struct Machine {
     origin: OnceLock<Instant>,
@@ -69,7 +67,7 @@ impl Source for Machine {
     }
 
     fn wall_us(&self) -> u64 {
-        // A machine set before 1970 is told by its peers.
+        // A clock set before 1970 reads as 0, which skew detection reports.
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
     }

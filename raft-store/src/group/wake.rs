@@ -1,12 +1,11 @@
-//! Before a proposal is passed on: is there a majority that still knows this leader?
+//! The proposal forwarder, and the lease renewal that precedes each proposal.
 //!
-//! openraft refuses what is proposed when no majority answered for a lease, and a shard that rests has asked nobody. So
-//! the forwarder asks the followers once, by a heartbeat, and waits for a majority: a round trip, after which the shard is
-//! awake at all its replicas.
+//! openraft rejects proposals if no quorum has acknowledged the leader within the lease, which is the normal state of a
+//! quiesced shard. The forwarder then sends one heartbeat and waits for a quorum. That costs a round trip and wakes all
+//! replicas.
 //!
-//! The forwarder is a task, so that proposals take their places in the order of calls; see `group`.
-//!
-//! Deliberately absent: retries. A proposal that finds no majority is refused, and its sender asks again.
+//! The forwarder is a single task, so proposals are logged in call order (see `group`). It does not retry: without a
+//! quorum the proposal is rejected, and the client retries.
 
 use super::Proposal;
 use crate::{
@@ -22,8 +21,7 @@ use openraft::{
 use std::{sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 
-/// Makes sure that a leader may write: openraft refuses what is proposed when no majority answered for a lease, and a
-/// shard that rests has asked nobody.
+/// Wakes a quiesced leader and renews its lease, so that openraft accepts its proposals.
 #[derive(Clone)]
 pub(super) struct Wake {
     pub(super) raft: Handle,
@@ -32,16 +30,16 @@ pub(super) struct Wake {
     pub(super) agreed: Arc<Agreed>,
 }
 
-/// How a replica stands before it passes a proposal on.
+/// The state of this replica's leader lease.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Standing {
-    /// It doesn't lead; openraft says so to the proposal itself.
+    /// Not the leader. openraft rejects the proposal itself.
     Follows,
-    /// It leads, and there is nobody else to ask.
+    /// The leader is the only voter.
     Alone,
-    /// It leads, and a majority answered lately.
+    /// A quorum acknowledged the leader recently.
     Fresh,
-    /// It leads as far as it knows.
+    /// The leader has no recent quorum acknowledgement.
     Stale,
 }
 
@@ -66,11 +64,11 @@ impl Wake {
         }
     }
 
-    /// Asks the followers if that is needed, and waits for a majority, for a lease at most.
+    /// If the lease is stale, sends a heartbeat and waits up to one lease period for a quorum.
     pub(super) async fn up(&self) {
         match self.standing() {
             Standing::Follows | Standing::Fresh => return,
-            // Whoever is alone sends no message that would wake it, and its clock would seem to stand.
+            // A sole voter sends no message that would wake it, and its clock would appear stalled.
             Standing::Alone => {
                 if self.rest.is_resting() && self.rest.stir() {
                     metrics::woken("proposal");
@@ -82,7 +80,7 @@ impl Wake {
         if self.rest.stir() {
             metrics::woken("proposal");
         }
-        // An error means that the group has stopped: the proposal will be told.
+        // An error means that the group has stopped, which the proposal then reports.
         let _ = self.raft.trigger().heartbeat().await;
         let mut data = self.raft.data_metrics();
         let acked = async {
@@ -96,7 +94,7 @@ impl Wake {
     }
 }
 
-/// Passes proposals on until the group is gone.
+/// Submits proposals to openraft in order, until the group is dropped.
 pub(super) async fn forward(wake: Wake, id: u64, mut waiting: mpsc::Receiver<Proposal>) {
     let raft = wake.raft.clone();
     while let Some(Proposal { term, payload, passed }) = waiting.recv().await {
@@ -109,7 +107,7 @@ pub(super) async fn forward(wake: Wake, id: u64, mut waiting: mpsc::Receiver<Pro
             .responder(responder)
             .await;
         if taken.is_ok() {
-            // The proposer may have gone; the proposal hasn't.
+            // The proposal stands even if its proposer is gone.
             let _ = passed.send(outcome);
         }
     }

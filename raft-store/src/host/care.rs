@@ -1,19 +1,18 @@
-//! A node that had better not lead gives its leaderships away, and its shards' doors narrow.
+//! Health loop: an unhealthy node sheds its leaderships and restricts which commands its shards admit.
 //!
 //! ```text
-//!   every 50 ms: disk --> Checkup --> Fitness --> doors of all seats
-//!                                        '--unfit--> each shard led here, with a voter on a fit node: handed over
+//!   every 50 ms: disk --> Checkup --> Fitness --> admission level of every proposer
+//!                                        '--unhealthy--> transfer each shard led here to a healthy voter
 //! ```
 //!
-//! While all shards of a fit node rest nothing is written and no door is knocked at: it looks once a second, and at once when
-//! one wakes.
+//! A healthy node whose shards are all quiesced neither writes nor admits commands. It polls once a second, and
+//! immediately when a shard wakes.
 //!
-//! A hand-over pauses intake for up to 50 ms, so it is tried only where someone could take over, a few at a time, and one
-//! that failed again only after a while. A disk that hangs holds up every commit here: then all go at once.
+//! A leadership transfer pauses admission for up to 50 ms. So transfers start only if there is a candidate, run a few
+//! at a time, and back off after a failure. A stalled disk blocks every commit, so in that case they run in bulk.
 //!
-//! They come home by themselves (`pulse::balance`) when this node has been fit for long enough.
-//!
-//! Deliberately absent: the judgement (`fitness`).
+//! `fitness` decides whether the node is healthy. `pulse::balance` brings the leaderships back once it has been healthy
+//! for long enough.
 
 use super::{Inner, Seat};
 use crate::{
@@ -29,18 +28,18 @@ use std::{
 };
 use tokio::time::Instant;
 
-/// How often it looks.
+/// Poll interval.
 const LOOK: Duration = Duration::from_millis(50);
-/// How often while everything rests.
+/// Poll interval while all shards are quiesced.
 const CALM_LOOK: Duration = Duration::from_secs(1);
-/// Before a hand-over that failed is tried again.
+/// Backoff before a failed transfer is retried.
 const AGAIN: Duration = Duration::from_secs(1);
-/// Hand-overs at once, while nothing hangs.
+/// Maximum concurrent transfers in the normal case.
 const GENTLE: usize = 4;
-/// Hand-overs at once from a disk that hangs.
+/// Maximum concurrent transfers while the disk is stalled.
 const HASTY: usize = 64;
 
-/// Looks after the node's fitness until it is aborted or the host is gone.
+/// Monitors node health until the task is aborted or the host is dropped.
 pub(super) async fn run(host: Weak<Inner>) {
     let mut checkup = None;
     let mut tried: BTreeMap<ShardId, Instant> = BTreeMap::new();
@@ -54,7 +53,7 @@ pub(super) async fn run(host: Weak<Inner>) {
         } else {
             tokio::time::sleep(LOOK).await;
         }
-        // Noted before the look: who is woken meanwhile is looked at again.
+        // Mark before polling, so that a concurrent wake-up triggers another poll.
         woken.mark_unchanged();
         let Some(inner) = host.upgrade() else { return };
         let checkup = checkup.get_or_insert_with(|| Checkup::new(inner.options.stall));

@@ -1,112 +1,111 @@
-//! The words in which a host answers.
+//! Result, status and error types of the `Host` API.
 
 use auction::{Office, Stamp};
 use placement::{NodeId, ShardId};
 
-/// Stands in what `Host::failed` says when a replica stopped because its state was not the others'.
+/// Substring of the reason from `Host::failed` when a replica stopped because its state diverged from its peers'.
 pub const DIVERGED: &str = "the state diverged";
 
-/// Why a host can't open.
+/// Why `Host::open` failed.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The options contradict themselves.
+    /// The options are inconsistent.
     #[error("options: {0}")]
     Options(String),
-    /// Another process holds the folder.
+    /// Another process has locked the data directory.
     #[error("{0} is in use by another process")]
     InUse(String),
-    /// The disk answered with an error.
+    /// An I/O error.
     #[error("{what}: {source}")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         what: String,
-        /// What the disk said.
+        /// The underlying error.
         source: std::io::Error,
     },
-    /// A newer version of the cluster has written here.
+    /// The data directory belongs to a newer cluster version than this build supports.
     #[error("{0}")]
     Newer(String),
-    /// What lies on the disk is damaged: this node must not go on with it.
+    /// The stored data is corrupt, and the node must not run with it.
     #[error("damaged: {0}")]
     Damaged(String),
-    /// Raft refused to start.
+    /// openraft failed to start.
     #[error("raft: {0}")]
     Raft(String),
 }
 
-/// Why a read has no answer.
+/// Why a read failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ReadError {
     /// This node holds no replica of that shard.
     #[error("no replica of this shard here")]
     NotHere,
-    /// A linearizable read needs the leader; perhaps `hint` is.
+    /// A linearizable read must go to the leader.
     #[error("not the leader")]
     NotLeader {
-        /// The node that may lead.
+        /// The probable leader.
         hint: Option<NodeId>,
     },
     /// No such auction.
     #[error("no such auction")]
     NotFound,
-    /// This replica is behind the version asked for, and stayed so for as long as a read waits; or the auction is over for good,
-    /// and never got there.
+    /// The replica did not reach the requested version in time, or the auction is final at an earlier one.
     #[error("this replica is behind")]
     Behind,
-    /// The auction is over, and no disk could give its record back when its shard was founded anew.
+    /// The auction is finished, and its record could not be salvaged during an unsafe recovery of its shard.
     #[error("[lost] its record was lost")]
     Lost,
-    /// The auction's record here isn't what was written: another replica may have it.
+    /// The local copy of the auction's record is corrupt. Another replica may have an intact one.
     #[error("[cold_damaged] its record can't be read here")]
     Damaged,
-    /// No majority confirmed the leader in time, the group is stopping, or the disk gives no answer.
+    /// No quorum confirmed the leader in time, the group is stopping, or the disk is not responding.
     #[error("unavailable")]
     Unavailable,
 }
 
-/// How fresh a read must be.
+/// Read consistency level.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fresh {
-    /// Linearizable: the leader confirms with a majority that it leads, and has applied all that was committed.
+    /// Linearizable (`ReadIndex`): the leader first checks with a quorum and applies all committed entries.
     Linear,
-    /// At least this version of the auction; waits up to a second for it.
+    /// At least this version of the auction. Waits up to a second for it.
     AtLeast(u64),
 }
 
-/// The clock of a shard that this node leads.
+/// A clock reading of a shard that this node leads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Reading {
     /// The shard.
     pub shard: ShardId,
-    /// Who speaks.
+    /// The leader epoch that took the reading.
     pub office: Office,
-    /// The reading.
+    /// The current shard time.
     pub now: Stamp,
-    /// The newest applied stamp.
+    /// The latest applied timestamp.
     pub top: Stamp,
     /// Whether any timer is pending.
     pub timers: bool,
-    /// Commands that the shard drains in `lanes.lane_ms`: edges hold back what is more.
+    /// Flow-control credit: how many commands the shard commits in `lanes.lane_ms`. Edges queue any excess.
     pub drains: u32,
 }
 
-/// What a replica is in its group.
+/// A replica's Raft role.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Role {
-    /// Leads.
+    /// The leader.
     Leader,
-    /// Stands for election.
+    /// Campaigning for leadership.
     Candidate,
-    /// Follows.
+    /// A voting follower.
     Follower,
-    /// Follows without a vote.
+    /// A non-voting member.
     Learner,
-    /// Has stopped, by command or by a failed disk.
+    /// Shut down, or stopped by a disk failure.
     Stopped,
 }
 
 impl Role {
-    /// The word for it in APIs and logs.
+    /// The role's name in APIs and logs.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -119,12 +118,12 @@ impl Role {
     }
 }
 
-/// A replica as an operator sees it.
+/// A replica's status, for operators.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupStatus {
     /// The shard.
     pub shard: ShardId,
-    /// What this node's replica is.
+    /// The local replica's role.
     pub role: Role,
     /// Its Raft term.
     pub term: u64,
@@ -134,23 +133,23 @@ pub struct GroupStatus {
     pub applied: u64,
     /// Index of the newest log entry.
     pub last_log: u64,
-    /// Index up to which a snapshot covers the log.
+    /// Last index covered by the snapshot.
     pub snapshot: u64,
-    /// Index up to which the log is gone.
+    /// Last index purged from the log.
     pub purged: u64,
-    /// The shard's newest stamp.
+    /// The shard's latest applied timestamp.
     pub top: Stamp,
-    /// Bidding time that outages held back while this replica led, ms.
+    /// Total clock stall time while this replica led.
     pub held_total_ms: u64,
-    /// Stamps that applying had to correct: always 0, or a promise about order was broken.
+    /// Timestamps that the state machine had to clamp. Any value but 0 means that an ordering invariant was violated.
     pub clamped: u64,
-    /// Auctions in it, wherever they lie.
+    /// Number of auctions, in memory or on disk.
     pub auctions: u64,
-    /// Of these, live or paused.
+    /// Number of live or paused auctions.
     pub live: u64,
-    /// Settled auctions that lie on disk, not in memory.
+    /// Number of final auctions that were paged out to disk.
     pub cold: u64,
-    /// Whether it rests: nothing to do, no heartbeats.
+    /// Whether the replica is quiesced: idle, with no heartbeats.
     pub resting: bool,
     /// The nodes that hold its replicas.
     pub replicas: Vec<NodeId>,

@@ -1,9 +1,9 @@
-//! Opening a host: the folder, the log, shard 0, and the shards that the map gives this node.
+//! Host startup: locks the data directory, recovers the WAL, and opens shard 0 and the shards assigned to this node.
 //!
 //! ```text
 //!   DIR/lock             held while the host lives
-//!   DIR/node             this node's id: another node must not open it
-//!   DIR/log-begun        there was a log here: a start that finds none has lost it
+//!   DIR/node             this node's id, so that no other node opens the directory
+//!   DIR/log-begun        marks that a WAL was created, so that a lost WAL is detected
 //!   DIR/disk-id, roster  see `bootstrap`
 //!   DIR/wal/             see `wal`
 //!   DIR/snapshots/       see `snapshot`
@@ -61,7 +61,7 @@ use tokio::{
     task::{JoinSet, spawn_blocking},
 };
 
-/// A replica that isn't preferred waits so long, times its rank, before it gives its group members itself.
+/// Delay per rank before a replica other than the preferred leader initializes a new group itself.
 const INITIALIZE_AFTER: Duration = Duration::from_secs(2);
 
 pub(super) async fn open(options: Options, world: World) -> Result<Host, OpenError> {
@@ -102,7 +102,7 @@ pub(super) async fn open(options: Options, world: World) -> Result<Host, OpenErr
     };
     let service = Groups::default();
     let fitness = Arc::new(Fitness::default());
-    // Who rests speaks at half the pace: six such pulses must be missed before a clock has no say.
+    // Quiescing nodes send heartbeats at half rate. A peer's clock is ignored only after six of those are missed.
     let six = u64::try_from(options.raft.heartbeat.as_millis())
         .unwrap_or(u64::MAX)
         .saturating_mul(12);
@@ -134,7 +134,7 @@ pub(super) async fn open(options: Options, world: World) -> Result<Host, OpenErr
     Ok(Host { inner })
 }
 
-/// Where snapshots and settled auctions lie.
+/// The directories for snapshots and cold auctions.
 fn places(options: &Options, world: &World) -> (SnapshotDir, ColdDir) {
     let disk = world.disk.prompt();
     let snapshots = SnapshotDir {
@@ -218,7 +218,7 @@ fn open_disk(options: &Options) -> Result<(File, Wal, HashMap<u32, Found>), Open
     Ok((lock, wal, found))
 }
 
-/// Opens the log, and takes what it tells of each group.
+/// Opens the WAL and collects the recovered state of each group.
 fn recover(
     open: impl FnOnce(&mut Visit<'_>) -> Result<Wal, WalError>,
 ) -> Result<(Wal, HashMap<u32, Found>), OpenError> {
@@ -231,7 +231,7 @@ fn recover(
     Ok((wal, found))
 }
 
-/// Binds the folder to this node, or finds that it is bound.
+/// Records this node's id in the data directory, or checks the id that is already there.
 fn own(path: &Path, node: NodeId) -> Result<(), OpenError> {
     let io = |source| OpenError::Io {
         what: path.display().to_string(),
@@ -251,7 +251,7 @@ fn own(path: &Path, node: NodeId) -> Result<(), OpenError> {
     }
 }
 
-/// Clears the settled auctions of replicas that the log knows nothing of any more.
+/// Deletes the cold files of replicas that no longer exist in the WAL.
 async fn sweep(inner: &Inner) -> Result<(), OpenError> {
     let here = |found: &(&u32, &Found)| !found.1.is_nobodys();
     let here: BTreeSet<u32> = inner.found.lock().iter().filter(here).map(|found| *found.0).collect();
@@ -346,7 +346,7 @@ fn bootstrap_error(inner: &Inner, source: io::Error) -> OpenError {
     OpenError::Io { what, source }
 }
 
-/// Opens shard 0's replica, and begins what holds on to it.
+/// Opens the replica of shard 0 and starts the tasks that depend on it.
 pub(super) async fn open_meta(inner: &Arc<Inner>, me: u64, members: BTreeMap<u64, Home>) -> Result<(), OpenError> {
     let options = &inner.options;
     if let Some(why) = inner.hurt(ShardId::META, ReplicaId(me)) {
@@ -378,8 +378,8 @@ fn groups(inner: &Inner) -> Vec<Arc<Group>> {
     inner.seats().iter().map(|seat| seat.group.clone()).collect()
 }
 
-/// Takes in each new map: addresses, then the shards that it gives this node. And closes what damage has ended: both are about
-/// seats, so one after the other.
+/// Applies each new cluster map: first the peer addresses, then the replica assignments. Also closes corrupt replicas.
+/// Both jobs change the set of open replicas, so they share one task.
 async fn follow_map(inner: Weak<Inner>, mut maps: watch::Receiver<Option<Arc<ClusterMap>>>) {
     let Some(mut hurt) = inner.upgrade().map(|inner| inner.ground.hurt.subscribe()) else {
         return;
@@ -409,7 +409,7 @@ async fn follow_map(inner: Weak<Inner>, mut maps: watch::Receiver<Option<Arc<Clu
                 .ground
                 .peers
                 .set_addresses(map.nodes.values().map(|node| (node.id, node.grpc.clone())));
-            // To open a seat may take a while, in which other shards' bids come by the new map.
+            // Publish the map first: opening a replica can be slow, and bids for other shards already use the new map.
             if inner.map.borrow().epoch > 0 {
                 inner.map.send_replace(map.clone());
             }
@@ -433,7 +433,7 @@ async fn follow_map(inner: Weak<Inner>, mut maps: watch::Receiver<Option<Arc<Clu
     }
 }
 
-/// Opens one group, gives it a proposer and a place among those that are found from outside.
+/// Opens a group, starts its proposer, and registers it with the host and the Raft service.
 pub(super) async fn seat(
     inner: &Arc<Inner>,
     shard: ShardId,
@@ -460,7 +460,7 @@ pub(super) async fn seat(
     );
     inner.seats_version.fetch_add(1, Ordering::Release);
     inner.service.insert(group.clone());
-    // In rendezvous order for a shard, in order of node for shard 0.
+    // Rendezvous order for an auction shard, node order for shard 0.
     let order: Vec<u64> = match inner.options.node {
         _ if shard == ShardId::META => members.keys().copied().collect(),
         _ => order(inner, shard, &members),
@@ -479,8 +479,8 @@ fn order(inner: &Inner, shard: ShardId, members: &BTreeMap<u64, Home>) -> Vec<u6
     )
 }
 
-/// The preferred replica gives a new group its members at once, and so leads it; others only if that didn't happen.
-/// A replica that moves here is let in by its group, and has none to give.
+/// Initializes a new group's membership. The preferred replica does so at once and becomes leader; the others are a
+/// fallback. A replica that joins an existing group has empty `members`, and is added by the leader.
 async fn give_members(group: Arc<Group>, members: BTreeMap<u64, Home>, rank: usize) {
     if members.is_empty() {
         return;

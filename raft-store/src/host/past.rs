@@ -1,4 +1,4 @@
-//! What an archive asks of this node's replicas: which auctions change, and what there is to begin with.
+//! The archiver's view of local replicas: change notifications, and the auctions to catch up on.
 
 use super::{Host, ReadError};
 use crate::feed::Changes;
@@ -6,29 +6,29 @@ use auction::{AuctionId, order::Order};
 use placement::ShardId;
 use std::{collections::HashSet, sync::Arc};
 
-/// Leaders' clocks say when orders changed, and may differ by less than this, ms.
+/// Upper bound on wall-clock skew between leaders, whose clocks timestamp order changes.
 const CLOCKS_MS: u64 = 60_000;
 
-/// Auctions that somebody may not have seen yet.
+/// Auctions that may have changed since the archiver's last position.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Unseen {
-    /// Of the shard's feeds: in another one, all that was seen before says nothing.
+    /// The shard's feed epoch. A position from another epoch is invalid.
     pub epoch: u64,
-    /// Settled auctions that lie on disk by now: whoever has seen all of `auctions` has seen these.
+    /// The current number of cold auctions. A caller that has processed `auctions` has processed all of them.
     pub settled: u64,
-    /// Those that may change, and those that were settled, or whose order changed, since.
+    /// Auctions that can still change, and those that became final or whose order changed since that position.
     pub auctions: Vec<AuctionId>,
 }
 
 impl Host {
-    /// Which auctions of a shard change here from now on. None: no replica is here.
+    /// Subscribes to changes of a shard's auctions. Returns `None` if this node has no replica.
     #[must_use]
     pub fn changes(&self, shard: ShardId) -> Option<Arc<Changes>> {
         let seat = self.inner.seat(shard)?;
         Some(seat.group.replica.feed.changes())
     }
 
-    /// Of a shard's replica here: the epoch of its feed, and how many settled auctions lie on disk.
+    /// The local replica's feed epoch and number of cold auctions.
     #[must_use]
     pub fn settled_so_far(&self, shard: ShardId) -> Option<(u64, u64)> {
         let seat = self.inner.seat(shard)?;
@@ -37,25 +37,25 @@ impl Host {
         Some((replica.feed.epoch(), settled))
     }
 
-    /// How a sale's order stands, as this node's replica has it. None: it wasn't sold.
+    /// Local read of an auction's order. Returns `None` if the auction did not sell.
     ///
     /// # Errors
-    /// When no replica is here, or it can't read it.
+    /// If this node has no replica, or the auction is unreadable.
     pub async fn order_here(&self, shard: ShardId, auction: &AuctionId) -> Result<Option<Arc<Order>>, ReadError> {
         let seat = self.inner.seat(shard).ok_or(ReadError::NotHere)?;
         seat.group.replica.order(auction).await
     }
 
-    /// What somebody has to look at who saw everything of `epoch` up to its first `settled` auctions, and all orders as they were at
-    /// `at_ms` (wall time).
+    /// The auctions to catch up on for a caller that has processed the first `settled` cold auctions of feed epoch
+    /// `epoch`, and all orders as of wall time `at_ms`.
     ///
     /// # Errors
-    /// When no replica is here.
+    /// If this node has no replica of the shard.
     pub fn unseen(&self, shard: ShardId, epoch: u64, settled: u64, at_ms: u64) -> Result<Unseen, ReadError> {
         let seat = self.inner.seat(shard).ok_or(ReadError::NotHere)?;
         let replica = &seat.group.replica;
         let now = replica.feed.epoch();
-        // Of another feed nothing was seen.
+        // After an epoch change, start from the beginning.
         let (settled, at_ms) = if now == epoch { (settled, at_ms) } else { (0, 0) };
         let (mut auctions, count) = {
             let state = replica.state.read();
@@ -69,12 +69,12 @@ impl Host {
                 state.shard.cold().count,
             )
         };
-        // In the order in which they were settled.
+        // In the order in which they became final.
         let mut cold = replica.cold.ids(None, usize::MAX, count);
         cold.retain(|(_, number)| *number >= settled);
         cold.sort_unstable_by_key(|(_, number)| *number);
         auctions.splice(0..0, cold.into_iter().map(|(id, _)| id));
-        // One with an order may be here for two reasons.
+        // An auction with an order can be listed twice.
         let mut named = HashSet::new();
         auctions.retain(|auction| named.insert(auction.clone()));
         Ok(Unseen {

@@ -1,4 +1,4 @@
-//! Accounts, the rules of rooms, and orders: asked of the leader of their shard, answered from what a majority has on disk.
+//! Accounts, chat moderation, orders and item media. Their commands use the Raft log but bypass the shard's clock.
 
 use super::{Host, ReadError, confirmed};
 use crate::{
@@ -18,10 +18,10 @@ use placement::ShardId;
 use std::sync::Arc;
 
 impl Host {
-    /// Does what is asked of an account that lies in `shard`, or says why not. It may be asked again where the answer was lost.
+    /// Executes an account command on `shard`, or returns its refusal. Safe to retry after a lost response.
     ///
     /// # Errors
-    /// When this node doesn't lead the shard, or no majority answers; and below cluster version 3, whose builds know no accounts.
+    /// If this node is not the leader, there is no quorum, or the cluster version is below 3 (no accounts).
     pub async fn person(&self, shard: ShardId, person: Id, wish: Wish) -> Result<Told, ReadError> {
         if wish == Wish::Look {
             let seat = self.inner.seat(shard).ok_or(ReadError::NotHere)?;
@@ -46,7 +46,7 @@ impl Host {
         }
     }
 
-    /// Those whose accounts lie in shards that this node leads, and who hear of their auctions while they are away.
+    /// Accounts with push notifications enabled, in the shards that this node leads.
     #[must_use]
     pub fn listening(&self) -> Vec<Arc<Person>> {
         let seats = self.inner.seats();
@@ -57,10 +57,10 @@ impl Host {
         all
     }
 
-    /// The rules of a room, as this node's replica has them.
+    /// Local read of a room's chat moderation settings.
     ///
     /// # Errors
-    /// `NotFound`: this replica knows no such auction. `Closed`: it was over long ago, and so is the talk about it.
+    /// `NotFound` if the replica has no such auction. `Closed` if the auction is cold, which also ends its chat.
     pub fn house(&self, shard: ShardId, auction: &AuctionId) -> Result<Arc<House>, Reason> {
         let seat = self.inner.seat(shard).ok_or(Reason::NotFound)?;
         let found = seat.group.replica.look(auction, |state| {
@@ -74,14 +74,14 @@ impl Host {
         }
     }
 
-    /// Whether somebody is shut out of an auction, as this node's replica has it.
+    /// Local read of whether `who` is banned from an auction.
     #[must_use]
     pub fn bars(&self, shard: ShardId, auction: &AuctionId, who: &Id) -> bool {
         let seat = self.inner.seat(shard);
         seat.is_some_and(|seat| seat.group.replica.state.read().shard.bars(auction, who))
     }
 
-    /// Says something of a room's chat.
+    /// Executes a chat moderation action.
     ///
     /// # Errors
     /// As `person`.
@@ -99,10 +99,10 @@ impl Host {
         }
     }
 
-    /// How a sale's order stands, from what a majority has on disk; after `step`, if one is asked for.
+    /// Returns a sale's order after applying the command `ask`. Without a command, this is a linearizable read.
     ///
     /// # Errors
-    /// As `person`; `NotFound` in the answer: it wasn't sold.
+    /// As for `person`. An inner `NotFound` means that the auction did not sell.
     pub async fn deal(
         &self,
         shard: ShardId,
@@ -123,7 +123,7 @@ impl Host {
         }
     }
 
-    /// Orders of shards that this node leads whose money may still have to move.
+    /// Orders with an outstanding payment operation, in the shards that this node leads.
     #[must_use]
     pub fn uncleared(&self) -> Vec<(AuctionId, Arc<order::Order>)> {
         let mut all = Vec::new();
@@ -133,10 +133,10 @@ impl Host {
         all
     }
 
-    /// An item's pictures and films, as this node's replica has them; after `ask`, if something is asked of them.
+    /// Returns an item's media after applying the command `ask`. Without a command, this is a local read.
     ///
     /// # Errors
-    /// As `person`; `NotFound` in the answer: there are none, or none any more.
+    /// As for `person`. An inner `NotFound` means that the item has no media.
     pub async fn goods(
         &self,
         shard: ShardId,
@@ -157,7 +157,7 @@ impl Host {
         }
     }
 
-    /// Pictures and films that somebody should take on, as this node's replicas have it.
+    /// Local read of the media processing jobs that a worker can claim.
     #[must_use]
     pub fn undone(&self) -> Vec<Job> {
         let now_ms = self.wall_ms();
@@ -168,7 +168,7 @@ impl Host {
         undone
     }
 
-    /// Work on pictures and films in the shards that this node leads: the first of what is sought, at most `limit`.
+    /// The first `limit` media processing jobs that match the filter, in the shards that this node leads.
     #[must_use]
     pub fn jobs(&self, sought: &Sought, limit: usize) -> Vec<Job> {
         let (now_ms, seats) = (self.wall_ms(), self.inner.seats());
@@ -179,13 +179,13 @@ impl Host {
         goods::first(jobs, limit)
     }
 
-    /// Wall time by the word of most nodes.
+    /// Cluster wall time: the median of the nodes' clocks.
     #[must_use]
     pub fn wall_ms(&self) -> u64 {
         self.inner.pulse.fleet().wall().ms
     }
 
-    /// Logs what has nothing to do with the shard's clock, if this node leads it.
+    /// Commits a payload that bypasses the shard's clock. This node must be the leader.
     async fn have_logged(&self, shard: ShardId, since: u32, payload: Payload) -> Result<Answer, ReadError> {
         self.knows(since, &payload)?;
         let seat = self.inner.seat(shard).ok_or(ReadError::NotHere)?;
@@ -200,7 +200,7 @@ impl Host {
         })
     }
 
-    /// Builds before that can't read it, and would stop.
+    /// Rejects a payload below cluster version `since`, because older builds cannot decode it and would stop.
     fn knows(&self, since: u32, payload: &Payload) -> Result<(), ReadError> {
         let version = self.inner.map.borrow().cluster_version();
         if version >= since {

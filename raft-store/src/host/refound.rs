@@ -1,26 +1,26 @@
-//! A shard founded anew on this node, because an operator says so: from a backup, or from what this node's replica has when
-//! the majority is lost for good.
+//! Operator-driven restore from a backup, and unsafe recovery from a surviving replica after permanent quorum loss.
+//!
+//! Both rebuild the shard as a one-voter group on this node, like etcd's `--force-new-cluster`.
 //!
 //! ```text
-//!   guards --> seal (the map: closed everywhere, fresh replica id, audited with the reason) --> every node that answers has closed it
-//!     --> refound::plant (this node's disk) --> found (the map: that replica is all it has) --> it leads; the mover brings the others
+//!   checks --> Seal: fence the shard in the map (new replica id, audit entry) --> every reachable node closes it
+//!     --> refound::plant: write the replica --> Found: make it the only one --> it leads; the mover adds more
 //! ```
 //!
-//! Whoever dies in between leaves a sealed shard: nobody opens it, `[shard_sealed]` says so, and the same call goes on where it
-//! stopped. The seal comes first and everything that is thrown away last: until `found` nothing is lost that was there.
+//! A crash in between leaves the shard fenced. No node opens it, `[shard_sealed]` reports that, and repeating the call
+//! resumes the recovery. The fence comes first and deletions come last, so no existing data is lost before `Found`.
 //!
-//! **Shard 0** can't be sealed by a map that nobody can change: its founding is this node's alone, and the map that comes of it
-//! names the new replica, is one version on, and holds the audit entry. Other nodes that live would never hear of it, as they
-//! follow shard 0 by replicas of the old group: they must be stopped first, and be reset.
+//! **Shard 0** cannot be fenced, because the map cannot change without its quorum. This node recovers it alone. The new
+//! map names the new replica, has the next version, and holds the audit entry. Other nodes follow shard 0 through
+//! replicas of the old group and would never receive that map, so they must be stopped first, and reset.
 //!
-//! **What can't be known here.** A node that doesn't answer may be cut off, not lost: then two histories go on until it hears of
-//! the new map. That the others are gone for good is the operator's word, and the reason that is asked for.
+//! **Split brain.** An unreachable node may be partitioned instead of dead. Two histories then continue until it
+//! receives the new map. Only the operator can assert that the other nodes are gone, which is why a reason is required.
 //!
-//! **A survivor that can't read everything.** Settled auctions whose records are damaged are named before anything is closed, and the
-//! shard is founded without them only if that is asked for in so many words (`Source::Readable`). The new state remembers them
-//! (`state::Lost`): they are lost, not unknown.
+//! **A partly corrupt survivor.** Unreadable cold auctions are listed before anything is closed. Recovery drops them
+//! only on explicit request (`Source::Readable`). The new state records them in `state::Lost`, so they read as lost.
 //!
-//! Deliberately absent: backups (`node::backup`), more replicas (the mover).
+//! Backups are taken by `node::backup`.
 
 use super::{Ask, Host, Inner, SteerError, open, seats};
 use crate::{
@@ -43,107 +43,107 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How long other nodes may take to close a sealed shard, and this one to lead it.
+/// Timeout for other nodes to close a fenced shard, and for this node to become its leader.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Between two looks.
+/// Poll interval.
 const AGAIN: Duration = Duration::from_millis(50);
 
-/// What a shard is founded from.
+/// The data source for a restore or unsafe recovery.
 #[derive(Clone, Debug)]
 pub enum Source {
-    /// A backup's image.
+    /// A shard backup.
     Image(Bytes),
-    /// What this node's replica has, if all of that can be read.
+    /// The local replica, which must be fully readable.
     Survivor,
-    /// What of it can be read: settled auctions whose records can't be are given up.
+    /// The local replica, dropping any unreadable cold auctions.
     Readable,
 }
 
-/// What a shard would be founded from.
+/// A recovery plan: the validated source.
 #[derive(Debug)]
 pub struct Weighed {
-    /// The image; `None`: what is here.
+    /// Summary of the verified backup, or `None` if the source is the local replica.
     pub image: Option<Proven>,
-    /// Settled auctions of what is here that can't be read, and would be lost.
+    /// Unreadable cold auctions of the local replica, which the recovery would lose.
     pub lost: Lost,
     state: Option<State>,
 }
 
-/// A shard that was founded anew.
+/// The result of a restore or unsafe recovery.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Founded {
-    /// As this replica.
+    /// The new replica's id.
     pub replica: ReplicaId,
-    /// It goes on after this log entry.
+    /// The applied index from which the log continues.
     pub index: u64,
-    /// Its clock goes on from here.
+    /// The shard time from which the clock continues.
     pub top: u64,
-    /// Auctions in it.
+    /// Number of auctions in the shard.
     pub auctions: u64,
-    /// The epoch of its feeds.
+    /// The new feed epoch.
     pub epoch: u64,
-    /// Settled auctions that it goes on without, of this founding or of one before.
+    /// Cold auctions lost in this or an earlier recovery.
     pub lost: Lost,
 }
 
-/// Why it wasn't.
+/// Why a restore or unsafe recovery failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RefoundError {
-    /// A majority of its replicas answers.
+    /// A quorum of the shard's replicas is still reachable.
     #[error("[quorum_there] {there} of {of} replicas of shard {} answer: nothing is lost that a majority has", shard.0)]
     QuorumThere {
-        /// Of which shard.
+        /// The shard.
         shard: ShardId,
-        /// That answer.
+        /// Number of reachable replicas.
         there: usize,
-        /// All.
+        /// Total number of replicas.
         of: usize,
     },
-    /// Nodes that would go on by the old map.
+    /// These nodes are still running, and would keep using the old map.
     #[error(
         "[others_answer] nodes {0:?} answer too, and would never hear of a map that is founded here: stop them, and run `rushroom node reset` on each before it starts again"
     )]
     OthersAnswer(Vec<u64>),
-    /// Another survivor has more.
+    /// Another survivor has a more recent log.
     #[error("[shorter_log] node {} has the shard's log up to {theirs}, this one up to {ours}: recover it there", node.0)]
     Shorter {
-        /// Which node.
+        /// That survivor's node.
         node: NodeId,
-        /// Its newest entry.
+        /// Its last log index.
         theirs: u64,
-        /// Ours.
+        /// The local last log index.
         ours: u64,
     },
-    /// The map's guard, or its leader.
+    /// The map change was refused, or shard 0 did not commit it.
     #[error("{}{what}", steer_code(what))]
     Steer {
-        /// What was said.
+        /// The underlying error.
         what: SteerError,
     },
-    /// What it should be founded from doesn't hold.
+    /// The backup failed verification.
     #[error("[image_unsound] {0}")]
     Unsound(String),
-    /// It is the image of another shard, or of another cluster: nobody would look for its auctions here.
+    /// The backup is of another shard or cluster, so requests for its auctions would never be routed here.
     #[error("[other_shard] auction {auction} of the image belongs to shard {}", belongs.0)]
     OtherShard {
-        /// One that doesn't belong here.
+        /// An auction that does not belong to this shard.
         auction: String,
-        /// Where it belongs.
+        /// The shard that it belongs to.
         belongs: ShardId,
     },
-    /// Settled auctions of the survivor can't be read.
+    /// Some of the survivor's cold auctions are unreadable.
     #[error("[unreadable] {0} can't be read here, and would be lost: they must be given up by a word of its own")]
     Unreadable(Lost),
-    /// There is nothing to found it from.
+    /// There is no data to recover from.
     #[error("[nothing_here] {0}")]
     Nothing(String),
-    /// It takes a reason.
+    /// The shard may hold data, so the operator must give a reason.
     #[error("[gives_up] shard {} isn't known to be empty: say why it may be replaced", .0.0)]
     NotEmpty(ShardId),
-    /// Another founding is under way on this node, or something doesn't happen in time.
+    /// Another recovery is running on this node, or a step timed out.
     #[error("[unavailable] {0}; the same call goes on where this one stopped")]
     Unavailable(String),
-    /// The disk said no.
+    /// An I/O error.
     #[error("[disk] {0}")]
     Disk(String),
 }
@@ -161,7 +161,7 @@ fn io(error: std::io::Error) -> RefoundError {
 }
 
 impl RefoundError {
-    /// Its code.
+    /// The machine-readable error code.
     #[must_use]
     pub fn code(&self) -> &'static str {
         match self {
@@ -186,10 +186,10 @@ impl RefoundError {
 }
 
 impl Host {
-    /// Founds a shard anew here; see the module. `why`: the operator's reason; only a shard that is empty needs none.
+    /// Restores or recovers a shard on this node. `why` is the operator's reason, required unless the shard is empty.
     ///
     /// # Errors
-    /// See `RefoundError`. After an error the shard may be sealed: the same call goes on.
+    /// See `RefoundError`. The shard may stay fenced after an error; repeating the call resumes the recovery.
     pub async fn refound(
         &self,
         shard: ShardId,
@@ -197,12 +197,12 @@ impl Host {
         who: &str,
         why: Option<&str>,
     ) -> Result<Founded, RefoundError> {
-        // Before anything is closed: a bad image must not cost a shard its replicas.
+        // Validate before closing anything: a bad backup must not cost the shard its replicas.
         let weighed = self.weigh(shard, &source, why).await?;
         self.found(shard, weighed, who, why).await
     }
 
-    /// The same, from what was weighed: nothing of that is read or proven again.
+    /// Like `refound`, but executes a plan from `weigh` without reading or verifying the source again.
     ///
     /// # Errors
     /// See `refound`.
@@ -223,7 +223,7 @@ impl Host {
         let map = self.map().borrow().clone();
         let Weighed { state: image, lost, .. } = weighed;
         if !map.is_sealed(shard) {
-            // Others may have come back meanwhile.
+            // Other replicas may have come back since the plan was made.
             self.guard(&map, shard, image.is_none(), why.is_some()).await?;
         }
         let origin = image.as_ref().map_or(Origin::Survivor, |_| Origin::Backup);
@@ -249,8 +249,8 @@ impl Host {
         Ok(founded)
     }
 
-    /// The whole of what is lost goes into the audit. Where nothing is, what the old replica kept isn't wanted any more; else it is
-    /// the last there is.
+    /// Writes each lost auction to the audit log. The old replica's cold files are released if nothing was lost.
+    /// Otherwise they are set aside, because they are the last copy.
     async fn told(&self, shard: ShardId, founded: &Founded, who: &str) {
         for (auction, what) in &founded.lost.auctions {
             tracing::warn!(target: "rushroom::audit", who, shard = shard.0, %auction, what, "founded without it");
@@ -269,10 +269,10 @@ impl Host {
         }
     }
 
-    /// What a founding would be refused for at once, and what it would found the shard from. Changes nothing.
+    /// Dry run: checks the preconditions and validates the source, without changing anything.
     ///
     /// # Errors
-    /// As `refound`, as far as it can be known before.
+    /// Those errors of `refound` that can be detected in advance.
     pub async fn weigh(&self, shard: ShardId, source: &Source, why: Option<&str>) -> Result<Weighed, RefoundError> {
         let image = match source {
             Source::Image(body) => Some(prove(body.clone()).await?),
@@ -319,7 +319,7 @@ impl Host {
         Ok(Weighed { image, lost, state })
     }
 
-    /// Which settled auctions this node's replica lacks, open or closed. What is planted already was weighed before.
+    /// The unreadable cold auctions of the local replica, open or closed. Skips one that this recovery already wrote.
     async fn lacks(&self, map: &ClusterMap, shard: ShardId) -> Result<Lost, RefoundError> {
         let inner = &self.inner;
         let open = inner.seat(shard).map(|seat| seat.group.id);
@@ -333,7 +333,7 @@ impl Host {
         refound::lacks(&inner.ground, shard, replica).await.map_err(io)
     }
 
-    /// Nothing may be given up that a majority still has, or another survivor.
+    /// Refuses to discard data that a quorum, or a survivor with a more recent log, still has.
     async fn guard(&self, map: &ClusterMap, shard: ShardId, survivor: bool, reason: bool) -> Result<(), RefoundError> {
         let replicas = map.replicas_of(shard).to_vec();
         let looks = self.looks(replicas.iter().map(|replica| replica.0)).await;
@@ -364,7 +364,7 @@ impl Host {
             let of = replicas.len();
             return Err(RefoundError::QuorumThere { shard, there, of });
         }
-        // A closed replica is no part of a majority, and its log may hold what was acknowledged all the same.
+        // A closed replica does not count towards a quorum, but its log may still hold acknowledged entries.
         let tail = |(node, looked): (&NodeId, &Looked)| {
             let closed = looked.closed.get(&shard);
             let closed = closed.filter(|(replica, _)| replicas.contains(&(*node, *replica)));
@@ -405,7 +405,7 @@ impl Host {
         Ok(plan.base + 1)
     }
 
-    /// Has the shard closed everywhere, as far as anybody answers.
+    /// Fences the shard, and waits until every reachable node has closed it.
     async fn seal(&self, shard: ShardId, from: Origin, who: &str, why: &str) -> Result<Seal, RefoundError> {
         let node = self.node();
         let version = self.ask(Change::Seal { shard, node, from }, who, Some(why)).await?;
@@ -452,11 +452,11 @@ impl Host {
         }
     }
 
-    /// Nobody else may go on by the old map.
+    /// Checks that no other node is running, because it would keep using the old map.
     async fn guard_meta(&self) -> Result<(), RefoundError> {
         let map = self.map().borrow().clone();
         if map.epoch == 0 {
-            // It knows of no other node yet that might have a majority, and is about to open what another shard has left.
+            // Without a map this node knows no peers to check, and it is still opening its replicas.
             let what = SteerError::Unavailable("this node is still opening its replicas".into());
             return Err(RefoundError::Steer { what });
         }
@@ -470,7 +470,7 @@ impl Host {
         Ok(())
     }
 
-    /// Founds the map itself from what this node has of it.
+    /// Unsafe recovery of shard 0 from the local replica.
     async fn refound_meta(&self, who: &str, why: &str) -> Result<Founded, RefoundError> {
         let inner = &self.inner;
         self.guard_meta().await?;
@@ -488,7 +488,7 @@ impl Host {
         };
         let found = done.as_ref().map_or(before, |(found, _)| found.clone());
         inner.found.lock().insert(ShardId::META.0, found);
-        // Opened again in either case: what was planted, or what was there.
+        // Reopen in either case: the new replica on success, otherwise the old one.
         open::open_meta(inner, replica.0, BTreeMap::<u64, Home>::new())
             .await
             .map_err(|error| RefoundError::Disk(error.to_string()))?;
@@ -521,7 +521,7 @@ async fn plant(
         .map_err(io)
 }
 
-/// From what this node's own replica, closed by now, has.
+/// Writes the new replica from the state of the local one, which is closed by now.
 async fn survive(
     inner: &Arc<Inner>,
     shard: ShardId,
@@ -537,13 +537,13 @@ async fn survive(
         .ok_or_else(nothing)?;
     let (state, before, lost) = refound::leftover(&inner.ground, shard, before).await.map_err(io)?;
     if !lost.is_within(weighed) {
-        // Something can't be read now, and could before: that wasn't what was said yes to.
+        // More auctions are unreadable than the operator agreed to lose.
         return Err(RefoundError::Unreadable(lost));
     }
     plant(inner, shard, seal, state, Some(&before)).await
 }
 
-/// The map that names its own new replica, planted as that.
+/// Writes a new replica of shard 0, whose map lists that replica as the only member.
 async fn plant_map(
     inner: &Arc<Inner>,
     before: Found,

@@ -1,12 +1,12 @@
-//! Taking and leaving seats, as the map says, and what this node answers when the mover asks.
+//! Opens and removes local replicas to match the cluster map, and handles the mover's requests to this node.
 //!
 //! ```text
-//!   a new map --> seats that it doesn't give us any more: stopped, followers sent elsewhere, replica thrown away on disk
-//!             --> seats that it gives us: opened; a group's first replicas give themselves members, others wait to be let in
+//!   new map --> replicas no longer assigned here: stop them, end their feeds, delete their data
+//!           --> newly assigned replicas: open them; initial members initialize the group, others wait to be added
 //! ```
 //!
-//! A replica is thrown away by a record in the log that no replica is born there (id 0), so that it is gone after a crash,
-//! too. Its id is never used again: whatever comes to this node later comes under another.
+//! Removal writes a tombstone to the WAL (a creation record with replica id 0), so it survives a crash. Replica ids are
+//! never reused: a later replica of the shard on this node has a new one.
 
 use super::{Inner, Seat, open::seat};
 use crate::{
@@ -27,7 +27,7 @@ use std::{
     sync::{Arc, Weak, atomic::Ordering},
 };
 
-/// Makes this node's seats those that the map gives it.
+/// Reconciles the open replicas with the map.
 pub(super) async fn take_seats(inner: &Arc<Inner>, map: &ClusterMap) -> Result<(), String> {
     let me = inner.options.node;
     let open: Vec<Arc<Seat>> = inner.seats();
@@ -41,8 +41,8 @@ pub(super) async fn take_seats(inner: &Arc<Inner>, map: &ClusterMap) -> Result<(
         match map.seat_on(shard, me) {
             _ if shard == ShardId::META => {}
             Some(given) if given == ReplicaId(seat.group.id) => {}
-            // The move that was to replace a hurt replica went back. What that one had is gone, and it must not come again with nothing:
-            // what lies here says so for as long as it lies here.
+            // The move that replaced a corrupt replica was rolled back. The old replica's data is gone, and it must not
+            // restart empty. Keeping the newer replica on disk prevents that.
             Some(older) if older < ReplicaId(seat.group.id) => shut_seat(inner, &seat).await,
             _ => leave_seat(inner, &seat).await?,
         }
@@ -52,7 +52,7 @@ pub(super) async fn take_seats(inner: &Arc<Inner>, map: &ClusterMap) -> Result<(
             continue;
         }
         if inner.born(shard) > Some(replica) {
-            // A map of before, read again after a restart; or a move that went back: a newer one is on its way.
+            // The map is stale (replayed after a restart), or a move was rolled back. A newer map will follow.
             continue;
         }
         if inner.was_lost(shard, replica) {
@@ -61,7 +61,7 @@ pub(super) async fn take_seats(inner: &Arc<Inner>, map: &ClusterMap) -> Result<(
         }
         let hurt = inner.hurt(shard, replica);
         if let Some(why) = hurt {
-            // The others of this node lost nothing; this one comes back when the map gives it a fresh id.
+            // Other local replicas are unaffected. This one is rebuilt when the map assigns it a new id.
             tracing::error!(shard = shard.0, replica = replica.0, %why, "a replica is hurt and stays shut");
             continue;
         }
@@ -100,15 +100,15 @@ async fn stop_seat(inner: &Arc<Inner>, seat: &Seat) {
     group.replica.feed.close();
 }
 
-/// Closes a replica that may be opened again: what it has stays on the disk.
+/// Closes a replica but keeps its data, so that it can be reopened.
 pub(super) async fn shut_seat(inner: &Arc<Inner>, seat: &Seat) {
     stop_seat(inner, seat).await;
     let group = &seat.group;
     inner.found.lock().insert(group.shard.0, group.log.leave(group.id));
 }
 
-/// Closes the replicas that have met damage to their settled auctions while they applied their logs. They stay shut, as those
-/// do that are found damaged at a start, until the map gives this node fresh ones.
+/// Closes replicas that hit a corrupt cold record while applying their log. Like replicas found corrupt at startup,
+/// they stay closed until the map assigns new ones to this node.
 pub(super) async fn shut_hurt(inner: &Arc<Inner>) {
     for seat in inner.seats() {
         let group = &seat.group;
@@ -142,7 +142,7 @@ async fn leave_seat(inner: &Arc<Inner>, seat: &Seat) -> Result<(), String> {
     Ok(())
 }
 
-/// This node, as the mover asks it.
+/// The local handler for the mover's requests.
 pub(super) struct Own(pub(super) Weak<Inner>);
 
 impl Here for Own {
@@ -186,7 +186,7 @@ impl Here for Own {
 }
 
 impl Inner {
-    /// Why a replica must not be opened with what lies in the log.
+    /// The corruption in the WAL that prevents this replica from opening, if any.
     pub(super) fn hurt(&self, shard: ShardId, replica: ReplicaId) -> Option<String> {
         let found = self.found.lock();
         found.get(&shard.0)?.hurt(replica.0).map(str::to_owned)
@@ -201,13 +201,13 @@ impl Inner {
         self.born(shard) != Some(replica) && self.seat(ShardId::META).is_none_or(older)
     }
 
-    /// The replica whose log lies here, closed.
+    /// The id of the shard's closed replica in the WAL, if any.
     pub(super) fn born(&self, shard: ShardId) -> Option<ReplicaId> {
         self.found.lock().get(&shard.0).and_then(Found::born).map(ReplicaId)
     }
 
-    /// Replicas that lie here closed, and that the map doesn't give this node any more: it has given their ids, so it is no
-    /// map of before.
+    /// Closed replicas that the map no longer assigns to this node. The map must have issued their ids, which rules out
+    /// a stale map.
     fn gone(&self, map: &ClusterMap) -> Vec<(ShardId, ReplicaId)> {
         let found = self.found.lock();
         let born = found
@@ -256,7 +256,7 @@ impl Inner {
         }
     }
 
-    /// Whom a group gives itself as members when it is born: none unless this is the map that it is born with.
+    /// The initial membership of a group. Empty unless the shard still has its bootstrap placement.
     fn first_members(&self, map: &ClusterMap, shard: ShardId) -> BTreeMap<u64, crate::types::Home> {
         let first = crate::meta::first_map(&self.options.founders, map.shards);
         let mut born: Vec<(NodeId, ReplicaId)> = first.replicas_of(shard).to_vec();
@@ -271,7 +271,7 @@ impl Inner {
     }
 }
 
-/// When the first timer of a led shard is due, ms from its clock's now.
+/// Milliseconds of shard time until the next timer of a shard that this node leads.
 fn closes_in(seat: &Seat) -> Option<u64> {
     let reading = seat.proposer.as_ref()?.reading()?;
     let due = seat.group.replica.state.read().shard.next_deadline()?;

@@ -1,14 +1,14 @@
-//! What operators want, carried to whoever leads shard 0.
+//! Applies an operator's change to the cluster map, with optimistic concurrency at the leader of shard 0.
 //!
 //! ```text
-//!   any node: plan(its map, change) --> shown (dry run), or stored at meta's leader by compare-and-set
-//!                  ^---------------- another change came first: again, unless the operator named a version
+//!   any node: plan(local map, change) --> returned (dry run), or stored at the leader of shard 0 by compare-and-set
+//!                  ^---------------- conflict: plan again, unless the operator specified a map version
 //! ```
 //!
-//! Planning needs no leader, since a plan made from an old map can't be stored. What is stored says who asked, and why a
-//! guard rail was overridden, in the same write: there is no change without its audit entry.
+//! Planning needs no leader, because the compare-and-set rejects a plan made from a stale map. The same write records
+//! who requested the change and why any safety check was overridden, so every change has an audit entry.
 //!
-//! Deliberately absent: who may ask (the admin API's business).
+//! The admin API authorizes the caller.
 
 use super::{Host, seats::Own};
 use crate::{
@@ -27,53 +27,53 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How long a change may take to be stored.
+/// Timeout for storing a change.
 const STEER_PATIENCE: Duration = Duration::from_secs(10);
-/// Before another try.
+/// Delay before a retry.
 const AGAIN: Duration = Duration::from_millis(50);
 
-/// What an operator wants.
+/// An operator's request to change the cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Ask {
     /// The change.
     pub change: Change,
-    /// Who.
+    /// The requester, for the audit log.
     pub who: String,
-    /// A reason to override what may be overridden.
+    /// A reason for overriding the safety checks that allow it.
     pub force: Option<String>,
-    /// Only of this version of the map.
+    /// Apply the change only if the map has this version.
     pub version: Option<u64>,
-    /// Only shown.
+    /// Plan the change without storing it.
     pub dry_run: bool,
-    /// Of a node that joins: the newest cluster version that its build knows.
+    /// For a joining node, the highest cluster version that its build supports.
     pub newest: u32,
 }
 
 /// A node's build.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NodeVersion {
-    /// Which node.
+    /// The node.
     pub node: NodeId,
-    /// What its build calls itself, and the newest cluster version that it knows; none: it doesn't answer.
+    /// Its build name and the highest cluster version that it supports, or `None` if it is unreachable.
     pub known: Option<(String, u32)>,
 }
 
-/// Why a change wasn't made.
+/// Why a change failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum SteerError {
-    /// It can't be planned.
+    /// The planner or a safety check refused it.
     #[error("{0}")]
     Refused(Refusal),
-    /// There is no map yet, or shard 0 has no leader that answers.
+    /// There is no map yet, or shard 0 has no reachable leader.
     #[error("{0}")]
     Unavailable(String),
-    /// It may have been stored: look.
+    /// The change may have been stored. Check the map before retrying.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),
 }
 
 impl Host {
-    /// What the mover of another node asks this one: mount it beside `raft_service`.
+    /// The gRPC service for other nodes' movers. Mount it next to `raft_service`.
     #[must_use]
     pub fn moves_service(&self) -> MovesServer<MovesService> {
         let here = Arc::new(Own(Arc::downgrade(&self.inner)));
@@ -91,7 +91,7 @@ impl Host {
         }
     }
 
-    /// What moves wait for, if this node leads shard 0.
+    /// What blocks each shard move. Empty unless this node leads shard 0.
     #[must_use]
     pub fn waits(&self) -> BTreeMap<ShardId, String> {
         self.inner.waits.borrow().clone()
@@ -141,12 +141,12 @@ impl Host {
             if Instant::now() >= deadline {
                 return Err(SteerError::Unavailable("shard 0 has no leader that answers".into()));
             }
-            // A newer map, or a leader, is on its way.
+            // Wait for a newer map or a new leader.
             let _ = tokio::time::timeout(AGAIN, maps.changed()).await;
         }
     }
 
-    /// The builds of all nodes that haven't left, by their own word.
+    /// Queries the build of every node that is neither lost nor decommissioned.
     pub async fn versions(&self) -> Vec<NodeVersion> {
         let map = self.map().borrow().clone();
         let gone = |node: &NodeId| matches!(map.standing(*node), Standing::Lost | Standing::Decommissioned);
@@ -159,8 +159,8 @@ impl Host {
         looks.map(version).collect()
     }
 
-    /// Whether all builds know a version that is to be relied on. Between this look and the change a node may be restarted
-    /// with an older build: that one stops itself when it hears of the new version.
+    /// Checks that every build involved supports the required cluster version. A node may be downgraded after this
+    /// check; it then stops itself when it learns of the new version.
     async fn check_builds(&self, map: &placement::ClusterMap, ask: &Ask) -> Result<(), Refusal> {
         let too_old = |node, newest, wanted| Refusal::TooOld { node, newest, wanted };
         match &ask.change {
@@ -180,7 +180,7 @@ impl Host {
         }
     }
 
-    /// Whether a node may be stopped now; a reason overrides it.
+    /// Checks that a node can be stopped safely. `force` overrides the check.
     async fn check_stop(&self, map: &ClusterMap, ask: &Ask) -> Result<(), Refusal> {
         match (&ask.change, &ask.force) {
             (Change::Restart(node), None) => may_stop(map, &self.facts(map).await, &self.inner.options.moves, *node),
@@ -188,7 +188,7 @@ impl Host {
         }
     }
 
-    /// What every node says of itself now.
+    /// Collects the current status of every reachable node.
     async fn facts(&self, map: &ClusterMap) -> Facts {
         let looks = self.crew().looks(map.nodes.keys().copied()).await;
         let mut facts = Facts::default();
@@ -209,10 +209,10 @@ impl Host {
         self.crew().store(node, expected, map).await
     }
 
-    /// Whether a hand-over would disturb nobody, by the leader's own word.
+    /// Checks with the leader that a leadership transfer would not be disruptive.
     ///
     /// # Errors
-    /// Why it would, or that the leader doesn't answer.
+    /// If it would be, or the leader is unreachable.
     pub async fn may_hand_over(&self, shard: ShardId, leader: NodeId) -> Result<(), Refusal> {
         let looked = self.crew().look(leader).await.ok_or(Refusal::Unheard(leader))?;
         match looked.led.get(&shard) {
@@ -221,16 +221,16 @@ impl Host {
         }
     }
 
-    /// Hands a shard's leadership from `leader` to `to`, or to whoever can lead.
+    /// Transfers a shard's leadership from `leader` to `to`, or to any eligible node.
     ///
     /// # Errors
-    /// Why it stays where it is.
+    /// The reason why the transfer failed.
     pub async fn hand_over(&self, shard: ShardId, leader: NodeId, to: Option<NodeId>) -> Result<(), String> {
         self.crew().work(leader, shard, Work::HandOver(to), None).await
     }
 }
 
-/// The map keeps the newest only: the whole audit is in the nodes' logs.
+/// Writes to the audit log. The map keeps only the latest entries, so the nodes' logs are the full record.
 fn told(said: &Said) {
     let Said {
         who,

@@ -1,5 +1,4 @@
-//! One node alone, and its settled auctions: damage to one shard's is that shard's loss and no more, and what a crash left of replicas
-//! that are no more is swept.
+//! Single-node host tests: isolation of corrupt shards, unsafe recovery, and cleanup of orphaned cold files.
 #![allow(clippy::unwrap_used)]
 
 use super::{Host, ReadError, RefoundError, Seat, Source, seats::take_seats};
@@ -55,7 +54,7 @@ async fn open(dir: &Path) -> Host {
     Host::open(options(dir)).await.unwrap()
 }
 
-/// Stops it, and lets go of its folder.
+/// Stops the host and releases its data directory.
 async fn close(host: Host) {
     host.halt().await;
 }
@@ -72,7 +71,7 @@ fn status(host: &Host, shard: ShardId) -> Option<GroupStatus> {
     host.status().into_iter().find(|group| group.shard == shard)
 }
 
-/// An auction of a shard.
+/// An auction id that hashes to `shard`.
 fn lot(shard: ShardId, n: usize) -> AuctionId {
     let names = (0..).map(|k| Id::parse(&format!("lot-{n}-{k}")).unwrap());
     names
@@ -140,7 +139,7 @@ async fn start(host: &Host, shard: ShardId, n: usize) -> AuctionId {
     name
 }
 
-/// An auction of `shard` that lies on disk.
+/// Creates an auction in `shard` and waits until it is cold.
 async fn cold(host: &Host, shard: ShardId) -> AuctionId {
     until("it leads", || host.ready()).await;
     let name = start(host, shard, 0).await;
@@ -159,7 +158,7 @@ fn seat(host: &Host, shard: ShardId) -> Arc<Seat> {
     host.inner.seat(shard).unwrap()
 }
 
-/// Past the door that knows of cold auctions: an entry names one, as when it left memory after its command was let in.
+/// Logs a bid, bypassing the host's check for cold auctions. This models a page-out just after admission.
 async fn logged(proposer: &ProposerHandle, auction: &AuctionId, key: &str) -> Reply {
     proposer
         .submit(command(auction, "bob", key, Action::Bid { amount: 900 }))
@@ -202,7 +201,7 @@ async fn damage_that_an_entry_meets_ends_its_replica_and_not_the_node() {
     assert_eq!(seen.seq, 1, "with its other shards");
     close(host).await;
 
-    // No snapshot has named the record yet: the log has it all, and it is written anew.
+    // No snapshot refers to the record yet, so log replay rewrites it.
     let host = open(dir.path()).await;
     until("both lead again", || host.ready()).await;
     assert_eq!(host.read(TWO, &other, Fresh::AtLeast(1)).await, Ok(seen));
@@ -258,7 +257,7 @@ async fn whoever_leads_knows_that_there_is_no_more() {
     let host = open(dir.path()).await;
     until("it leads", || host.ready()).await;
     let live = start(&host, ONE, 0).await;
-    // which | version | what is read
+    // (auction, requested version, result)
     for (name, seq, seen) in [
         (&live, 1, Ok(1)),
         (&live, 2, Err(ReadError::Behind)),
@@ -278,7 +277,7 @@ async fn records_of_replicas_that_are_no_more_are_swept_at_a_start() {
     close(host).await;
     let own = files(dir.path());
     assert_eq!(own.len(), 2, "{own:?}");
-    // As a crash leaves them after a shard was disowned; what isn't ours to name is nobody's to delete.
+    // Files that a crash leaves after a replica's removal, and an unrelated file that must be kept.
     for name in [
         "shard-0077-1f.cold",
         "shard-0077-1f.cidx",
@@ -297,7 +296,8 @@ async fn records_of_replicas_that_are_no_more_are_swept_at_a_start() {
     close(host).await;
 }
 
-/// Three auctions on disk, named by a snapshot, and the record of the second damaged; `late`: an entry after the snapshot names it.
+/// Creates three cold auctions, takes a snapshot, and corrupts the second one's record. With `late`, a log entry after
+/// the snapshot refers to that auction.
 async fn damaged(dir: &Path, late: bool) -> [AuctionId; 3] {
     let host = open(dir).await;
     until("it leads", || host.ready()).await;
@@ -331,7 +331,7 @@ async fn damaged(dir: &Path, late: bool) -> [AuctionId; 3] {
     let path = dir.join("cold").join(name.unwrap());
     let mut bytes = std::fs::read(&path).unwrap();
     let id = lots[1].as_str().as_bytes();
-    // In an event: the head holds it twice, and one of them is enough.
+    // Corrupt an event: the header stores the id twice, and tolerates one bad copy.
     let at = bytes.windows(id.len()).rposition(|some| some == id).unwrap();
     bytes[at] ^= 1;
     std::fs::write(&path, bytes).unwrap();
@@ -362,7 +362,7 @@ async fn lost(host: &Host, [before, lot, after]: &[AuctionId; 3]) {
     }
 }
 
-/// The last replica of a shard, one record of it damaged: all the rest can be saved, if the loss of that one is said yes to.
+/// A shard's last replica has one corrupt record. Everything else is recovered if the operator accepts that loss.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shard_is_founded_from_a_survivor_without_what_cannot_be_read() {
     let dir = tempfile::tempdir().unwrap();
@@ -371,7 +371,7 @@ async fn a_shard_is_founded_from_a_survivor_without_what_cannot_be_read() {
     until("it leads", || host.ready()).await;
     assert_eq!(host.events(ONE, &lots[1], 0, 9).await, Err(ReadError::Damaged));
     close(host).await;
-    // Condemned: it stays shut, and what it has stays where it is.
+    // The replica is marked corrupt, so it stays closed and keeps its files.
     let host = open(dir.path()).await;
     until("there is a map", || host.map().borrow().epoch > 0).await;
     assert!(status(&host, ONE).is_none());
@@ -450,7 +450,7 @@ async fn a_snapshot_that_rots_shuts_its_replica_and_not_the_node() {
     close(host).await;
 }
 
-/// Its order says who pays whom what: the auction's own record isn't needed for that.
+/// The order holds the parties and the amount, so settlement does not need the auction's record.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sale_is_settled_though_its_auction_is_damaged() {
     let dir = tempfile::tempdir().unwrap();
@@ -503,7 +503,7 @@ async fn a_sale_is_settled_though_its_auction_is_damaged() {
     close(host).await;
 }
 
-/// A move that was to replace a replica in its place went back: the map names the one before, of which nothing is left.
+/// An in-place replacement is rolled back, so the map names the previous replica, whose data is gone.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_was_replaced_never_comes_again() {
     let dir = tempfile::tempdir().unwrap();

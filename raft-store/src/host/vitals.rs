@@ -1,17 +1,17 @@
-//! What an alert must know of the shards, measured when somebody looks.
+//! Shard health gauges for alerting, computed at scrape time.
 //!
 //! ```text
-//!   Prometheus --GET /metrics--> node: Host::measure(): leaderships, lag, shut replicas, the map --> gauges --> the page
+//!   Prometheus --GET /metrics--> node: Host::measure(): leaderships, lag, closed replicas, the map --> gauges
 //! ```
 //!
-//! These are facts about *now*, so they are taken when they are asked for: a node that nobody watches pays nothing, and a
-//! gauge is never older than the page that it stands on. Shards that rest aren't woken by it.
+//! Computing on demand keeps the gauges current and costs nothing on a node that is not scraped. It does not wake
+//! quiesced shards.
 //!
-//! A shard without a leader must show even where no node holds a replica of it: so each node names every shard of its
-//! map, with 0 where it doesn't lead. Lag is told by node, not by shard, to keep the page short; `rushroom admin shard
-//! list` tells the rest.
+//! A leaderless shard must be visible even if no node has a replica of it. So each node reports every shard in its map,
+//! with 0 where it is not the leader. Lag is reported per node to limit cardinality; `rushroom admin shard list` has
+//! the detail.
 //!
-//! Deliberately absent: counters and times of single acts. Those are counted where they happen.
+//! Counters and latencies are recorded where the events happen.
 
 use super::{Host, Inner, Seat};
 use crate::{metrics, port::Log, versions};
@@ -23,7 +23,7 @@ use std::{
 };
 
 impl Host {
-    /// Brings the gauges of this node's shards up to date. To be called just before they are shown.
+    /// Updates this node's shard gauges. Call it just before rendering the metrics.
     pub fn measure(&self) {
         let map = self.inner.map.borrow().clone();
         if map.epoch == 0 {
@@ -40,7 +40,7 @@ impl Host {
             let counts = ours.map(|seat| seat.group.replica.state.read().galleries.count(stage));
             metrics::undone(stage, counts.sum());
         }
-        // A node that nobody lacks anything of shows 0, not what it showed last.
+        // Start from 0, so that a node without lag does not keep its previous value.
         let mut lag: BTreeMap<NodeId, u64> = map.nodes.keys().map(|node| (*node, 0)).collect();
         for (node, entries) in seats.iter().flat_map(|seat| seat.group.followers()) {
             let most = lag.entry(node).or_default();
@@ -56,15 +56,15 @@ impl Host {
 }
 
 impl Inner {
-    /// Whether a majority of a group's voters is on nodes that live. A leader whose followers are gone goes on believing
-    /// that it leads (a shard that rests asks nobody); but nothing is decided there.
+    /// Whether a quorum of the group's voters is on live nodes. A quiesced leader never contacts its followers, so it
+    /// keeps its role after losing them, although it cannot commit.
     fn has_majority(&self, seat: &Seat) -> bool {
         let lives = |(id, node): &&(u64, NodeId)| *id == seat.group.id || self.pulse.lives(*node);
         let sets = seat.group.voters();
         sets.iter().all(|set| set.iter().filter(lives).count() * 2 > set.len())
     }
 
-    /// Replicas that the map gives this node and that aren't open here.
+    /// Number of replicas that are assigned to this node but not open.
     fn shut(&self, map: &ClusterMap) -> usize {
         let open = |(shard, replica): &(ShardId, placement::ReplicaId)| {
             self.seat(*shard).is_some_and(|seat| seat.group.id == replica.0)
@@ -73,7 +73,7 @@ impl Inner {
     }
 }
 
-/// Nodes that should answer this one.
+/// Number of peers that should be reachable.
 fn peers(map: &ClusterMap, me: NodeId) -> usize {
     let standing = |node: &NodeId| map.steering.standings.get(node).copied().unwrap_or_default();
     let stays = |node: &&NodeId| **node != me && !matches!(standing(node), Standing::Lost | Standing::Decommissioned);

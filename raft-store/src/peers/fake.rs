@@ -1,9 +1,9 @@
-//! A peer that shows what comes to it, frame by frame, and answers when a test has it do so.
+//! A fake peer that exposes each incoming frame and responds when the test says so.
 //!
-//! The frames of one turn can be counted without a clock: a test runs on one thread, so whatever it says before it waits is
-//! said before the link's task runs, and comes in as few frames as the link makes of it.
+//! Batching can be tested without timing. Tests run on one thread, so all calls made before an await are queued before
+//! the link task runs.
 //!
-//! Deliberately absent: pulses and snapshots, which have streams of their own.
+//! Node heartbeats and snapshots are not implemented.
 #![allow(clippy::unwrap_used)]
 
 use super::Peers;
@@ -19,36 +19,36 @@ use tokio::{net::TcpListener, sync::mpsc};
 use tokio_stream::wrappers::{TcpListenerStream, UnboundedReceiverStream};
 use tonic::{Request, Response, Status, Streaming};
 
-/// Longer than any machine takes: nothing is judged by it.
+/// A timeout that only catches hangs.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 type Answers = BoxStream<'static, Result<pb::Responses, Status>>;
 
-/// One message of a stream, and the way back.
+/// One incoming message, and the sender for its responses.
 pub(crate) struct Frame {
     pub(crate) requests: Vec<pb::Request>,
     back: mpsc::UnboundedSender<Result<pb::Responses, Status>>,
 }
 
 impl Frame {
-    /// Says this on the frame's stream, in one message.
+    /// Sends `responses` as one message on the frame's stream.
     pub(crate) fn answer(&self, responses: Vec<pb::Response>) {
         let said = self.back.send(Ok(pb::Responses { responses }));
         assert!(said.is_ok(), "the stream has ended");
     }
 }
 
-/// What has come to a fake peer.
+/// The frames that a fake peer received.
 pub(crate) struct Frames(mpsc::UnboundedReceiver<Frame>);
 
 impl Frames {
-    /// The next one.
+    /// Waits for the next frame.
     pub(crate) async fn next(&mut self) -> Frame {
         tokio::time::timeout(PATIENCE, self.0.recv()).await.unwrap().unwrap()
     }
 }
 
-/// Options by which no call fails for being late.
+/// Options with timeouts so long that no call expires.
 pub(crate) fn patient() -> RaftOptions {
     RaftOptions {
         rpc: PATIENCE,
@@ -57,7 +57,7 @@ pub(crate) fn patient() -> RaftOptions {
     }
 }
 
-/// Listens as `node`, and lets these peers know where.
+/// Starts a fake peer on loopback, and registers it in `peers` as `node`.
 pub(crate) async fn listen(peers: &Peers, node: NodeId) -> Frames {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     peers.set_addresses([(node, listener.local_addr().unwrap().to_string())]);
@@ -76,7 +76,7 @@ impl Fake {
         tokio::spawn(async move {
             while let Ok(Some(message)) = requests.message().await {
                 let (requests, back) = (message.requests, back.clone());
-                // The test is over.
+                // The receiver is dropped when the test ends.
                 if frames.send(Frame { requests, back }).is_err() {
                     return;
                 }

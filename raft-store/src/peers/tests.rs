@@ -1,4 +1,4 @@
-//! What shares a stream, as the peer at its other end sees it.
+//! Tests that calls of many groups are batched on one stream, as seen by the receiving peer.
 
 use super::{fake::Frame, *};
 use proto::raft::v1::AppendRequest;
@@ -6,7 +6,7 @@ use std::{ops::Range, sync::Arc};
 
 const PEER: NodeId = NodeId(2);
 
-/// Each of these groups sends the peer a heartbeat, before the link's task gets a turn.
+/// Queues one heartbeat per group, before the link task can run.
 fn say(peers: &Arc<Peers>, groups: Range<u32>) -> Vec<Calling> {
     let call = |group| {
         let heartbeat = request::Body::Append(AppendRequest::default());
@@ -16,7 +16,7 @@ fn say(peers: &Arc<Peers>, groups: Range<u32>) -> Vec<Calling> {
     groups.map(call).collect()
 }
 
-/// Answers each call of a frame in its group's name, the last one first.
+/// Responds to a frame's calls in reverse order, each with its group's number.
 fn answer(frame: &Frame) {
     let of = |request: &Request| Response {
         call: request.call,
@@ -25,11 +25,11 @@ fn answer(frame: &Frame) {
     frame.answer(frame.requests.iter().rev().map(of).collect());
 }
 
-/// So many groups speak to one peer in one turn: how many calls each frame carries.
+/// Sends one call from each of `groups` groups at once, and checks the number of calls per frame.
 async fn check(groups: u32, sizes: &[usize]) {
     let peers = Arc::new(Peers::new(fake::patient(), Dial::default()));
     let mut frames = fake::listen(&peers, PEER).await;
-    // A link that is being dialled sends what opened it alone.
+    // The call that opens the link is sent alone.
     let mut first = say(&peers, 0..1);
     let frame = frames.next().await;
     assert_eq!(frame.requests.len(), 1);
@@ -51,7 +51,7 @@ async fn check(groups: u32, sizes: &[usize]) {
     }
 }
 
-/// The heartbeats of all groups to one node cost a frame, or one for each 64; and each call has the answer that is its own.
+/// Heartbeats to one node take one frame per 64 groups, and each call gets its own response.
 #[tokio::test]
 async fn what_all_groups_say_to_a_node_in_one_turn_goes_together() {
     check(1, &[1]).await;

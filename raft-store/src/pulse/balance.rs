@@ -1,30 +1,29 @@
-//! When a leader goes back to where it should be: gently, one at a time.
+//! Leader rebalancing: decides when a shard's leadership returns to its preferred node, one shard at a time.
 //!
-//! The map names a preferred leader for each shard, spread evenly over the nodes. After a fail-over leaders stand
-//! elsewhere, and would stay there. They go back when the preferred node has lived for a while, its replica has the whole
-//! log, and nobody would notice: a shard in which nothing is to do goes first; one with a live auction only after longer,
-//! and not twice within a good while. It avoids the time shortly before a timer, but for at most `Options::quiet_wait`.
+//! The map spreads preferred leaders evenly over the nodes, but a failover leaves leaders elsewhere. A leadership
+//! returns once the preferred node has been alive for a while and its replica has caught up. Idle shards return first.
+//! A shard with a live auction waits longer and avoids the time just before a timer, for at most `Options::quiet_wait`.
+//! Each shard has a cooldown between transfers.
 //!
-//! Values in, values out. Deliberately absent: the hand-over itself.
+//! This module is sans-IO; the caller performs the transfer.
 
 use placement::ShardId;
 use std::collections::BTreeMap;
 
-/// The paces, in ms.
+/// Delays, in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Options {
-    /// The preferred node must have lived for so long …
+    /// Required uptime of the preferred node for an idle shard.
     pub(crate) settled: u64,
-    /// … and for a shard with something to do, for so long.
+    /// Required uptime of the preferred node for an active shard.
     pub(crate) settled_live: u64,
     /// A live shard waits while its next timer is due sooner than this.
     pub(crate) margin: u64,
     /// Longest such wait, for a shard that always has a timer coming up.
     pub(crate) quiet_wait: u64,
-    /// Between two moves of one node's leaderships.
+    /// Minimum interval between transfers from this node.
     pub(crate) apart: u64,
-    /// Between two moves of the same shard. One that didn't succeed (it is led here still, in the same term) is tried
-    /// again after `settled`.
+    /// Cooldown between transfers of one shard. A failed transfer (same leader and term) is retried after `settled`.
     pub(crate) mute: u64,
 }
 
@@ -41,36 +40,36 @@ impl Default for Options {
     }
 }
 
-/// A shard that is led in another place than the preferred one.
+/// A shard that this node leads, although it is not the preferred leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Stray {
-    /// Since when the preferred node lives.
+    /// When the preferred node came up.
     pub(crate) since: u64,
-    /// Its replica has all that is logged, or nearly.
+    /// Whether the preferred replica has caught up, or nearly so.
     pub(crate) matched: bool,
-    /// The term in which the shard is led here.
+    /// The current term.
     pub(crate) term: u64,
-    /// `None`: nothing is to do. Else ms until the next timer.
+    /// Milliseconds until the next timer, or `None` if the shard is idle.
     pub(crate) live: Option<u64>,
 }
 
-/// What was moved lately.
+/// Recent transfers, for rate limiting.
 #[derive(Debug, Default)]
 pub(crate) struct Balance {
     last: Option<u64>,
-    /// When, and from which term.
+    /// The time and term of each shard's last transfer.
     moved: BTreeMap<ShardId, (u64, u64)>,
     /// When, and in which term, a timer first kept each shard from returning.
     deferred: BTreeMap<ShardId, (u64, u64)>,
 }
 
 impl Balance {
-    /// Operators have said anew who is to lead: what was moved before says nothing about what they want now.
+    /// Clears the cooldowns, because an operator changed which nodes should lead.
     pub(crate) fn forget(&mut self) {
         self.moved.clear();
     }
 
-    /// Whether this shard may go now. True also notes that it does.
+    /// Whether to transfer this shard now. If so, records the transfer.
     pub(crate) fn may_go(&mut self, now: u64, o: &Options, shard: ShardId, stray: Stray) -> bool {
         let settled = if stray.live.is_none() {
             o.settled
@@ -89,7 +88,7 @@ impl Balance {
         if goes {
             self.last = Some(now);
             self.moved.insert(shard, (now, stray.term));
-            // It holds no more than there are strays in a while.
+            // Drop expired cooldowns to bound the map.
             self.moved.retain(|_, (at, _)| now < *at + o.mute);
         }
         goes

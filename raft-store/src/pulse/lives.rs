@@ -1,42 +1,41 @@
-//! Who lives: one lease for each peer, which stands for all groups at once.
+//! Lease-based failure detector: one lease per peer node, shared by all groups.
 //!
-//! A peer lives while its pulses come; `silence` without one, and it is lost. A pulse names the *life* of its process:
-//! another number means that it started again, and that whatever it led before, it leads no more.
+//! A peer is lost after `silence` without a heartbeat. Each heartbeat carries the process's incarnation (`life`). A new
+//! incarnation means that the peer restarted and no longer leads any group.
 //!
 //! ```text
-//!   unknown --pulse--> alive --silence--> lost --pulse--> alive (since now)
-//!                        '---- pulse of another life ---> alive (since now)
+//!   unknown --heartbeat--> alive --timeout--> lost --heartbeat--> alive (since now)
+//!                            '------- new incarnation ----------> alive (since now)
 //! ```
 //!
-//! **Who rests speaks seldom**, if its peers rest too, and says so: they then wait for three such pauses. Nothing is bid on
-//! there, and the end of a process is told at once in any case; only a machine that loses its power while everybody rests is
-//! missed later. As soon as one is awake, its pulse says so, and all speak at the usual pace again: whoever is awake gives
-//! nobody more than the usual silence, counted from the moment at which it woke.
+//! **Quiesced nodes send fewer heartbeats** if their peers are quiesced too. They announce the longer interval, and
+//! peers wait for three of them. No bidding is in progress then, and a process exit is still detected at once, so only
+//! a silent failure such as power loss is detected later. When any node becomes active, all return to the normal rate.
+//! An active node applies the normal timeout, counted from when it woke.
 //!
-//! **A process that was killed** need not be waited for. Its machine says so: its pulse to us ends, and nobody listens at
-//! its address any more. Either alone proves little (a way that broke, a listener that hangs); both at once, with not a
-//! word since, are as good as its own goodbye, so the peer is lost at once, and *surely*. A machine that loses its power
-//! says nothing; there silence must do.
+//! **A killed process is detected without a timeout.** Its heartbeat streams close and its port refuses connections.
+//! Either alone is inconclusive (a broken connection, a stuck listener). Both together, with no heartbeat since, prove
+//! the exit, and the peer is *surely* lost at once. Power loss gives neither signal and needs the timeout.
 //!
-//! **We may be the one that was away.** A process that was frozen finds every peer silent and none at fault. So a look
-//! that comes late gives all peers the time that nobody listened.
+//! **Local pauses are discounted.** After this process is frozen, every peer looks silent. So a late tick extends all
+//! leases by the length of the gap.
 //!
-//! Values in, values out; time is an argument. Deliberately absent: sockets, groups.
+//! This module is sans-IO: time is an argument, in milliseconds.
 
 use crate::options::RaftOptions;
 use placement::NodeId;
 use std::{collections::BTreeMap, time::Duration};
 
-/// A look this many paces after the last one means that this process stood still.
+/// A gap between ticks of more than this many heartbeat intervals means that this process was frozen.
 const LATE_PACES: u64 = 4;
-/// A peer that rests is lost after so many of its pauses …
+/// A quiesced peer is lost after this many of its announced intervals.
 const PAUSES: u64 = 3;
-/// … but no pause is believed that is longer than so many silences.
+/// Cap on an announced interval, in lease durations.
 const PAUSE_SILENCES: u64 = 10;
-/// A peer that never spoke counts as lost once we have listened for so many silences.
+/// A peer that has never sent a heartbeat is lost this many lease durations after startup.
 const UNKNOWN_SILENCES: u64 = 3;
 
-/// How long a peer is waited for that rests as long as we do.
+/// The timeout for a quiesced peer that uses the same heartbeat interval as this node.
 pub(crate) fn patience_at_rest(raft: &RaftOptions) -> Duration {
     let pause = super::calm_pause(raft).min(raft.election_max * PAUSE_SILENCES as u32);
     raft.election_max.max(pause * PAUSES as u32)
@@ -46,54 +45,54 @@ pub(crate) fn patience_at_rest(raft: &RaftOptions) -> Duration {
 struct Peer {
     life: u64,
     heard: u64,
-    /// When it came, came back, or started again.
+    /// When the peer appeared, returned or restarted.
     since: u64,
     lost_at: Option<u64>,
     leaving: bool,
     unfit: bool,
-    /// Longest pause until its next pulse, as it said; 0: the pace.
+    /// The announced interval until its next heartbeat, or 0 for the normal one.
     next: u64,
-    /// Ways by which its pulses come.
+    /// Number of open heartbeat streams from the peer.
     ways: u32,
-    /// Nobody listened at its address, and no pulse came since.
+    /// A connection to it was refused, and no heartbeat has arrived since.
     refused: bool,
-    /// Lost by its machine's word.
+    /// Its process is known to have exited.
     surely: bool,
 }
 
-/// What a pulse says of its node.
+/// The sender's status in a node heartbeat.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Said {
-    /// Which life of the process.
+    /// The process's incarnation.
     pub(crate) life: u64,
-    /// It is about to stop.
+    /// The node is shutting down.
     pub(crate) leaving: bool,
-    /// It had better not lead.
+    /// The node is too unhealthy to lead.
     pub(crate) unfit: bool,
-    /// It rests: its next pulse comes after so long at most, ms. 0: at the usual pace.
+    /// For a quiesced node, the maximum milliseconds until its next heartbeat. 0 means the normal interval.
     pub(crate) next: u64,
 }
 
-/// What is known of a peer.
+/// A peer's liveness.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Known {
-    /// Never heard, and it may still be starting.
+    /// No heartbeat yet. The peer may still be starting.
     Unknown,
-    /// Its pulses come, since this moment.
+    /// Its heartbeats are arriving.
     Alive {
-        /// Without a gap, in one life.
+        /// Start of its uninterrupted uptime in this incarnation.
         since: u64,
     },
-    /// They don't, since this moment.
+    /// Its lease expired, or its process exited.
     Lost {
-        /// When that was seen.
+        /// When the failure was detected.
         at: u64,
-        /// The process has ended: it doesn't lead anything any more.
+        /// The process is known to have exited, so it cannot still be a leader.
         surely: bool,
     },
 }
 
-/// The leases of all peers.
+/// The failure detector: the leases of all peers.
 #[derive(Debug)]
 pub(crate) struct Lives {
     pace: u64,
@@ -102,23 +101,23 @@ pub(crate) struct Lives {
     looked: u64,
     peers: BTreeMap<NodeId, Peer>,
     changes: u64,
-    /// Something on this node is awake, since then as looks saw it.
+    /// Since when a local replica has been active, as seen by ticks.
     awake: Option<u64>,
-    /// Somebody is awake, this node or a peer that lives.
+    /// Since when this node or any live peer has been active.
     brisk: Option<u64>,
 }
 
-/// What came with a pulse.
+/// What a heartbeat changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Heard {
-    /// The peer is here as it wasn't before: new, back, or in another life.
+    /// The peer appeared, returned or restarted.
     pub(crate) anew: bool,
-    /// The first word of somebody's being awake: it expects to hear of us.
+    /// The cluster just left full quiescence, so the peer expects a prompt heartbeat from this node.
     pub(crate) stirs: bool,
 }
 
 impl Lives {
-    /// Nobody is known. `pace`: how often a peer's pulse comes; `silence`: without it so long, it is lost. In ms.
+    /// Starts with no known peers. `pace` is the heartbeat interval and `silence` the lease duration, in milliseconds.
     pub(crate) fn new(pace: u64, silence: u64, now: u64) -> Lives {
         Lives {
             pace,
@@ -132,7 +131,7 @@ impl Lives {
         }
     }
 
-    /// A pulse came.
+    /// Records a heartbeat.
     pub(crate) fn hear(&mut self, now: u64, node: NodeId, said: Said) -> Heard {
         let Said {
             life,
@@ -166,21 +165,21 @@ impl Lives {
         Heard { anew, stirs }
     }
 
-    /// Notes whether anybody is awake.
+    /// Updates whether any node is active.
     fn stir(&mut self, now: u64) {
         let awake = |peer: &Peer| peer.lost_at.is_none() && peer.next == 0;
         let brisk = self.awake.is_some() || self.peers.values().any(awake);
         self.brisk = brisk.then(|| self.brisk.unwrap_or(now));
     }
 
-    /// A way opened by which a known peer's pulses come.
+    /// Records that a known peer opened a heartbeat stream.
     pub(crate) fn way(&mut self, node: NodeId) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.ways += 1;
         }
     }
 
-    /// One of them ended. True: with that the peer is lost.
+    /// Records that a heartbeat stream closed. Returns `true` if that proves the peer's exit.
     pub(crate) fn way_ended(&mut self, now: u64, node: NodeId) -> bool {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.ways = peer.ways.saturating_sub(1);
@@ -188,7 +187,7 @@ impl Lives {
         self.judge(now, node)
     }
 
-    /// Nobody listens at a peer's address. True: with that the peer is lost.
+    /// Records a refused connection. Returns `true` if that proves the peer's exit.
     pub(crate) fn refused(&mut self, now: u64, node: NodeId) -> bool {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.refused = true;
@@ -209,8 +208,8 @@ impl Lives {
         lost
     }
 
-    /// Takes a look at `now`; tells who was lost. `paused`: how long this node itself rested since the last look, on purpose.
-    /// `awake`: something on it is awake.
+    /// Expires leases and returns the newly lost peers. `paused` is how long this node deliberately slept since the
+    /// last tick. `awake` is whether any local replica is active.
     pub(crate) fn look(&mut self, now: u64, paused: u64, awake: bool) -> Vec<NodeId> {
         let gap = now.saturating_sub(self.looked);
         self.looked = now;
@@ -220,7 +219,7 @@ impl Lives {
         for (node, peer) in &mut self.peers {
             peer.heard = (peer.heard + away).min(now);
             let (since, patience) = match self.awake {
-                // One that spoke seldom until now has heard of it meanwhile, or it isn't there.
+                // A quiesced peer that is alive learns of the wake-up and responds within one lease.
                 Some(awake) if peer.next > 0 => (peer.heard.max(awake), self.silence),
                 Some(_) => (peer.heard, self.silence),
                 None => (peer.heard, self.silence.max(peer.next * PAUSES)),
@@ -240,7 +239,7 @@ impl Lives {
         lost
     }
 
-    /// What is known of a peer.
+    /// A peer's liveness at `now`.
     pub(crate) fn known(&self, now: u64, node: NodeId) -> Known {
         match self.peers.get(&node) {
             Some(Peer {
@@ -260,7 +259,8 @@ impl Lives {
         }
     }
 
-    /// Whether a peer spoke within the last `fresh` ms; or, while everybody rested until just now, as lately as it said.
+    /// Whether a peer sent a heartbeat in the last `fresh` ms. During and just after full quiescence, its announced
+    /// interval applies if that is longer.
     pub(crate) fn is_fresh(&self, now: u64, node: NodeId, fresh: u64) -> bool {
         let rested = self.brisk.is_none_or(|since| now.saturating_sub(since) < self.silence);
         let fresh = |peer: &Peer| {
@@ -270,27 +270,27 @@ impl Lives {
         self.peers.get(&node).is_some_and(fresh)
     }
 
-    /// Whether nobody is awake, on this node or elsewhere: then all may speak seldom.
+    /// Whether all nodes are quiesced, which allows the slow heartbeat rate.
     pub(crate) fn all_rest(&self) -> bool {
         self.brisk.is_none()
     }
 
-    /// Whether a peer said that it is about to stop.
+    /// Whether a peer announced its shutdown.
     pub(crate) fn leaves(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.leaving)
     }
 
-    /// Whether a peer said that it had better not lead.
+    /// Whether a peer reported itself too unhealthy to lead.
     pub(crate) fn is_unfit(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.unfit)
     }
 
-    /// Rises with every change of anyone's state.
+    /// A counter that increments whenever a peer's state changes.
     pub(crate) fn changes(&self) -> u64 {
         self.changes
     }
 
-    /// How many peers live.
+    /// Number of live peers.
     pub(crate) fn alive(&self) -> usize {
         self.peers.values().filter(|peer| peer.lost_at.is_none()).count()
     }

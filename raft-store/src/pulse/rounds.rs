@@ -1,18 +1,18 @@
-//! The rounds of a node's pulse: one task that looks at every replica here, and does what is due.
+//! The ticker: one task that drives the timers of all local replicas and sends the node's heartbeats.
 //!
 //! ```text
-//!   look: who was lost | answers to our questions | who came back: speak | each replica: watch --> heartbeat, question,
-//!                                                                             rest, stand for election, go home
-//!   a peer's process has ended: a look at once
-//!   every second look, or each of a calm node: a pulse to every other node, with the questions for it
+//!   tick: expire leases --> take quiesce responses --> send Raft heartbeats to returning nodes
+//!         --> each replica: watch --> heartbeat, quiesce, campaign or rebalance
+//!   a peer's process exits: tick at once
+//!   every second tick (every tick on a calm node): a heartbeat to each peer, with its quiesce requests
 //! ```
 //!
-//! A replica that rests costs the look of one flag; it is looked at fully when somebody came or went, and once a second
-//! for its next start. While *all* of them rest the node is calm: its pulses come at half their pace and nothing else is looked
-//! at; after three that say so, and while all peers say the same, at a tenth. Whatever wakes a replica ends the calm and is
-//! told to the peers at once, who then speak up too.
+//! A quiesced replica costs one flag check per tick. It gets a full check when a peer's state changes, and once a
+//! second for scheduled starts. While *all* replicas are quiesced the node is *calm*: it skips the replicas and sends
+//! heartbeats at half rate. After three of those, and while all peers are calm too, it drops to a tenth of the rate. A
+//! replica that wakes ends this and triggers an immediate heartbeat, so the peers speed up too.
 //!
-//! Deliberately absent: what a pulse means when it arrives (`pulse`), and every decision.
+//! `pulse` handles incoming heartbeats. The decisions are made in `lives`, `watch` and `balance`.
 
 use super::{
     Out, Pulse,
@@ -33,70 +33,69 @@ use std::{
     time::Duration,
 };
 
-/// Between two full looks at groups that rest, although nobody came or went; ms.
+/// Interval in milliseconds between full checks of quiesced groups while no peer changes state.
 const FULL_LOOK: u64 = 1_000;
-/// How many times slower a node's pulse is that has just become calm: its peers hear several times that it will speak less.
+/// Heartbeat interval multiplier of a node that just became calm, while it announces the slower rate.
 const CALM_FIRST: u32 = 2;
-/// Pulses of that kind.
+/// Number of heartbeats that make that announcement.
 const CALM_LOOKS: u32 = 3;
-/// How many times slower a calm node's pulse is then. It says so, and is waited for.
+/// Heartbeat interval multiplier after the announcement.
 const CALM_PACES: u32 = 10;
-/// Between two tries to give a shard away whose clock stood too much, ms: long, since the next leader's may stand as well.
+/// Milliseconds between attempts to transfer a shard whose clock stalls too often. Long, as the next leader's may too.
 const STRAINED_AGAIN: u64 = 60_000;
 
-/// Between two pulses of a node that has been calm for a while.
+/// The heartbeat interval of a node that has been calm for a while.
 pub(crate) fn calm_pause(raft: &RaftOptions) -> Duration {
     raft.heartbeat * CALM_PACES
 }
 
-/// A replica under watch.
+/// The ticker's state for one replica.
 struct Charge {
     seat: Arc<Seat>,
     watch: Watch,
-    /// The `stirs` that the question of this moment saw.
+    /// The time of the outstanding quiesce request, and the replica's `stirs` count then.
     asked: Option<(u64, u64)>,
-    /// Index of the newest mark that was told to the followers.
+    /// Index of the latest state digest sent to the followers.
     marked: u64,
-    /// When this node last tried to give the shard away because its clock stood.
+    /// When this node last tried to transfer the shard because of clock stalls.
     gave: Option<u64>,
-    /// The vote at which it was last seen to follow.
+    /// The replica's vote when it was last seen as a follower.
     follows: Option<Vote>,
 }
 
-/// The task's own memory.
+/// The ticker's state.
 struct Rounds {
     pulse: Arc<Pulse>,
     charges: BTreeMap<ShardId, Charge>,
-    /// The last full look, and the last pulse, in ms.
+    /// Time of the last full check, in milliseconds. `spoke` is that of the last heartbeat.
     looked: u64,
     spoke: u64,
-    /// This look is a full one.
+    /// Whether this tick also checks quiesced groups.
     full: bool,
-    /// Everything rests, and nobody waits for a word.
+    /// All replicas are quiesced, and no Raft heartbeat is queued.
     calm: bool,
-    /// Looks since it became calm.
+    /// Ticks since the node became calm.
     calm_looks: u32,
-    /// Changes of `lives` at the last full look.
+    /// The failure detector's change count at the last full check.
     seen: u64,
-    /// Led here, and a replica's node came back: they must speak.
+    /// Shards led here that must send a heartbeat, because a follower's node returned.
     to_speak: VecDeque<ShardId>,
     out: Out,
     balance: Balance,
-    /// Which nodes take shards, at the last full look.
+    /// Node states in the cluster map at the last full check.
     standings: BTreeMap<NodeId, Standing>,
 }
 
-/// What the task is told of the host at each look.
+/// The host's state, as read on each tick.
 pub(crate) struct Now {
-    /// Rises when a seat is taken or left.
+    /// Incremented whenever a replica opens or closes.
     pub(crate) version: u64,
-    /// All seats, if the version isn't the one that was named.
+    /// All local replicas, if `version` differs from the one that the ticker passed.
     pub(crate) seats: Option<Vec<Arc<Seat>>>,
     pub(crate) map: Arc<ClusterMap>,
 }
 
-/// Sends pulses and looks after all replicas of the node, until it is aborted or `host` (asked for what changed since a
-/// version) is gone.
+/// Runs the ticker until it is aborted or `host` returns `None`. `host` takes the last version that the ticker saw.
 pub(crate) async fn run(pulse: Arc<Pulse>, host: impl Fn(u64) -> Option<Now> + Send) {
     let mut rounds = Rounds {
         pulse: pulse.clone(),
@@ -136,7 +135,7 @@ pub(crate) async fn run(pulse: Arc<Pulse>, host: impl Fn(u64) -> Option<Now> + S
             rounds.take_on(seats);
             version = now.version;
         }
-        // Noted before the look: who is woken meanwhile is looked at again.
+        // Read before the tick, so that a concurrent wake-up triggers another.
         let stirs = *pulse.woken.borrow();
         rounds.calm &= stirs == stirred;
         stirred = stirs;
@@ -168,19 +167,19 @@ impl Rounds {
         }
     }
 
-    /// Between two pulses of a node that has been calm for a while, ms.
+    /// `calm_pause` in milliseconds.
     fn pause(&self) -> u64 {
         self.pulse.options.pace * u64::from(CALM_PACES)
     }
 
-    /// Who is lost, at this moment; gives how often anybody's state has changed.
+    /// Runs the failure detector and returns its change count.
     fn count(&self, now: u64, paused: u64) -> u64 {
         let pulse = &self.pulse;
         let mut lives = pulse.lives.lock();
         for node in lives.look(now, paused, !self.calm) {
             tracing::info!(node = node.0, "a node is lost");
         }
-        // One that was never heard, too.
+        // This includes peers that never sent a heartbeat.
         let gone = |node: &NodeId| matches!(lives.known(now, *node), lives::Known::Lost { .. });
         let others = pulse.peers.nodes().into_iter().filter(|node| *node != pulse.me);
         pulse.peers.lose(others.filter(gone).collect());
@@ -195,7 +194,7 @@ impl Rounds {
         self.take_answers();
         self.welcome();
         self.speak_up();
-        // A group that rests is looked at only if someone came or went, and now and then for its next start.
+        // Check quiesced groups only when a peer's state changed, and periodically for scheduled starts.
         self.full = changes != self.seen || now >= self.looked + FULL_LOOK;
         self.seen = changes;
         if self.full {
@@ -240,13 +239,13 @@ impl Rounds {
                 Some(Do::Inherit) if stood < at_once(&pulse) => {
                     stood += 1;
                     if let Some(vote) = self.charges.get(&shard).and_then(|charge| charge.follows) {
-                        // It waits for the log, up to a lease: the pulse must go on meanwhile, or this node is taken for lost.
+                        // This can wait a lease for the log, and must not block the node's heartbeats.
                         tokio::spawn(async move { inherit(&group, vote).await });
                     }
                 }
                 Some(Do::Speak) => {
                     metrics::heartbeat();
-                    // An error means that the group has stopped: `group` tells the host.
+                    // An error means that the group has stopped, which `group` reports to the host.
                     let _ = group.raft.trigger().heartbeat().await;
                 }
                 _ => {}
@@ -258,7 +257,7 @@ impl Rounds {
         self.calm = calm && self.to_speak.is_empty();
     }
 
-    /// A pulse to every other node, when it is time or when there is something for one of them.
+    /// Sends a heartbeat to every peer if one is due, or if there is something to deliver.
     fn speak(&mut self) {
         let (now, pace) = (self.pulse.now(), self.pulse.options.pace);
         let out = std::mem::take(&mut self.out);
@@ -268,14 +267,14 @@ impl Rounds {
             0
         };
         self.pulse.rests(self.calm.then_some(self.pause()));
-        // A look that comes a little early is on time.
+        // Allow for a tick that fires slightly early.
         if self.calm || !out.is_empty() || now + pace / 4 >= self.spoke + pace {
             self.spoke = now;
             self.pulse.say(out);
         }
     }
 
-    /// What one replica that is awake is to do; asking and resting is done here.
+    /// Returns an active replica's next action. Quiescence actions are performed here.
     fn step(&mut self, group: &Arc<Group>, shard: ShardId, now: u64, wall: u64, map: &ClusterMap) -> Option<Do> {
         let pulse = self.pulse.clone();
         let charge = self.charges.get_mut(&shard)?;
@@ -363,8 +362,8 @@ impl Rounds {
         }
     }
 
-    /// Gives away the leaderships of shards whose clock stood too much here; see `clock::Options`. What is wrong with the
-    /// whole node is `host::care`'s business.
+    /// Transfers the leadership of shards whose clock stalls too often (see `clock::Options`). `host::care` handles
+    /// problems of the whole node.
     fn give_up(&mut self, now: u64) {
         for charge in self.charges.values_mut() {
             let strained = charge.seat.proposer.as_ref().is_some_and(ProposerHandle::is_strained);
@@ -386,7 +385,7 @@ impl Rounds {
         }
     }
 
-    /// Names another leader, since the one that was named hasn't come: a fit one, else one that lives.
+    /// Retries a leadership transfer whose target never took over. Prefers a healthy node, then any live one.
     fn hand_on(&self, shard: ShardId) {
         let Some(charge) = self.charges.get(&shard) else { return };
         tracing::info!(shard = shard.0, "whoever was to lead it didn't come: another is asked");
@@ -404,7 +403,7 @@ impl Rounds {
         });
     }
 
-    /// Gives a shard that is led here back to the node that should lead it, if now is a good moment.
+    /// Transfers a shard that this node leads to its preferred leader, if `Balance` allows it now.
     fn send_home(&mut self, shard: ShardId, matched: bool, now: u64, wall: u64, map: &ClusterMap) {
         let pulse = &self.pulse;
         let Some(charge) = self.charges.get(&shard) else { return };
@@ -418,7 +417,7 @@ impl Rounds {
             return;
         }
         let still = pulse.is_still(&charge.seat, wall);
-        // In a busy shard an entry is always on its way: who waits for a moment without one may wait for hours.
+        // A busy shard always has an entry in flight, so waiting for an exact match could take hours.
         let stray = Stray {
             since,
             matched: matched || charge.seat.group.is_near(home),
@@ -441,7 +440,7 @@ impl Rounds {
         }
     }
 
-    /// Nodes that came: every group here that leads a replica there must say so.
+    /// Queues a Raft heartbeat for each group led here that has a replica on a node that just came up.
     fn welcome(&mut self) {
         let anew = std::mem::take(&mut *self.pulse.anew.lock());
         if anew.is_empty() {
@@ -464,7 +463,7 @@ impl Rounds {
         }
     }
 
-    /// Whether a group that rests may go on so; else it is woken.
+    /// Returns whether a group may stay quiesced, and otherwise wakes it.
     fn may_rest_on(&self, group: &Arc<Group>, now: u64, wall: u64) -> bool {
         let pulse = &self.pulse;
         if group.rest.overslept(wall) {
@@ -486,7 +485,7 @@ impl Rounds {
     }
 }
 
-/// Most elections at one look.
+/// Maximum elections per tick.
 fn at_once(pulse: &Pulse) -> usize {
     #[cfg(feature = "sim")]
     if crate::sim::planted(crate::sim::Plant::StandTogether) {
@@ -498,12 +497,13 @@ fn at_once(pulse: &Pulse) -> usize {
 async fn stand(group: &Group, pre_vote: bool) {
     metrics::stood();
     tracing::info!(shard = group.shard.0, "stands for election");
-    // An error means that the group has stopped: `group` tells the host.
+    // An error means that the group has stopped, which `group` reports to the host.
     let _ = group.raft.trigger().elect(pre_vote).await;
 }
 
-/// Stands as if the leader had handed over: its process has ended, so nobody need wait until its lease has. `vote` is that
-/// of the look which judged: who has a newer leader meanwhile isn't that one's heir, and a vote read now would unseat it.
+/// Campaigns as if the leader had transferred leadership: its process has exited, so voters need not wait out its
+/// lease. `vote` must come from the tick that detected the exit. A vote read now could be a newer leader's, and depose
+/// it.
 async fn inherit(group: &Group, vote: Vote) {
     metrics::stood();
     let last = group.raft.data_metrics().borrow_watched().last_log;
@@ -527,7 +527,7 @@ mod tests {
     use openraft::{RaftState, raft::AppendEntriesRequest};
     use placement::Node;
 
-    /// A node whose peers aren't there, and that looks at nothing by itself: who stands is asked to.
+    /// A node without reachable peers or ticks, so that it campaigns only when the test triggers it.
     async fn alone(dir: &std::path::Path) -> Host {
         let founder = |id| Node {
             id: NodeId(id),
@@ -552,17 +552,17 @@ mod tests {
         Host::open(options).await.unwrap()
     }
 
-    /// Another replica leads in `term`, and its entry is here.
+    /// Appends an entry from another replica that leads in `term`.
     async fn follow(group: &Group, term: u64) -> Vote {
         hear(group, term, true).await
     }
 
-    /// Another replica leads in `term`, and says so with an entry that `fits` what is here, or that lacks what comes before it.
+    /// Sends an append from the leader of `term`. Unless it `fits`, it leaves a gap and is rejected.
     async fn hear(group: &Group, term: u64, fits: bool) -> Vote {
         say(group, term, fits, LogPayload::Blank).await
     }
 
-    /// The same, with this in it.
+    /// Like `hear`, with this payload.
     async fn say(group: &Group, term: u64, fits: bool, payload: LogPayload) -> Vote {
         let vote = Vote::new_committed(term, group.id + 1);
         let last = |state: &RaftState<_>| state.log_ids.last().copied();
@@ -591,13 +591,13 @@ mod tests {
         vote
     }
 
-    /// The term once everything that was asked of the group before has been done.
+    /// The term after the group has processed all earlier requests.
     async fn term(group: &Group) -> u64 {
         let term = |state: &RaftState<TypeConfig>| state.vote_ref().leader_id.term;
         group.raft.with_raft_state(term).await.unwrap()
     }
 
-    /// Nobody stands as the heir of a leader that has a successor: that one would be unseated at once.
+    /// A forced campaign against a leader that was already replaced must not depose the new one.
     #[tokio::test]
     async fn an_heir_of_an_older_leader_unseats_nobody() {
         let dir = tempfile::tempdir().unwrap();
@@ -612,7 +612,7 @@ mod tests {
         host.halt().await;
     }
 
-    /// Asked for a digest under an entry that it isn't of, followers would take themselves for diverged, and stop.
+    /// A quiesce request whose digest is of another index would make the followers report divergence and stop.
     #[tokio::test]
     async fn nobody_is_asked_while_an_entry_is_on_its_way() {
         let dir = tempfile::tempdir().unwrap();
@@ -627,7 +627,7 @@ mod tests {
         host.halt().await;
     }
 
-    /// Who judges a voter's node may wait for somebody who reads the group's metrics; openraft waits to write them for all who read.
+    /// The predicate of `has_voter` may block, so no metrics borrow may be held then: it would block openraft's writes.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn who_looks_for_a_voter_holds_up_nobody() {
         let dir = tempfile::tempdir().unwrap();
@@ -653,7 +653,7 @@ mod tests {
         host.halt().await;
     }
 
-    /// Why an heir says so only once (`watch`): openraft wants the log to have been matched with that leader's.
+    /// openraft accepts a transfer only if the log matches that leader's. So `watch` forces a campaign only once.
     #[tokio::test]
     async fn a_leader_that_ended_before_its_log_was_here_has_no_heir() {
         let dir = tempfile::tempdir().unwrap();

@@ -1,6 +1,4 @@
-//! A replica as it is now, in the words of `watch`: read from openraft's metrics, the membership and who lives.
-//!
-//! Deliberately absent: decisions, and anything that waits.
+//! Builds the inputs of `watch` from openraft's metrics, the membership and the failure detector. Nothing here awaits.
 
 use super::{
     lives::{Known, Lives},
@@ -15,13 +13,13 @@ use openraft::{Instant as _, ServerState, async_runtime::watch::WatchReceiver};
 use placement::{ClusterMap, NodeId};
 use proto::raft::v1 as pb;
 
-/// What a replica is to the watch.
+/// A replica's role, as input for `Watch`.
 pub(super) enum Part {
-    /// It leads and can act.
+    /// The leader.
     Leads(Leader),
-    /// It has a vote and follows, or stands; at this vote.
+    /// A voting follower or candidate, with its current vote.
     Follows(Follower, Vote),
-    /// Neither: no members yet, no vote, or not yet in command.
+    /// A learner, or an uninitialized or stopped replica.
     None,
 }
 
@@ -29,18 +27,18 @@ fn is_lost(lives: &Lives, now: u64, node: NodeId) -> bool {
     matches!(lives.known(now, node), Known::Lost { .. })
 }
 
-/// This node.
+/// This node's status.
 #[derive(Clone, Copy)]
 pub(super) struct Me {
     pub(super) node: NodeId,
-    /// Nothing speaks against its leading.
+    /// Healthy enough to lead.
     pub(super) fit: bool,
-    /// It is about to stop.
+    /// Shutting down.
     pub(super) leaves: bool,
 }
 
 pub(super) fn part(group: &Group, lives: &Lives, me: Me, now: u64, map: &ClusterMap) -> Part {
-    // Looked at and let go: a second look while one is held would wait for a change that waits for the first.
+    // Release the borrow at once: borrowing again while holding it would deadlock with a waiting writer.
     let state = group.raft.server_metrics().borrow_watched().state;
     match state {
         ServerState::Leader => leader(group, lives, now),
@@ -60,7 +58,7 @@ fn follower(group: &Group, lives: &Lives, me: Me, now: u64, map: &ClusterMap) ->
     let leader = led_by.and_then(|id| members.get_node(&id)).map(|home| home.node());
     let node_of = |id| members.get_node(&id).map(|home| home.node());
     let order = map.replicas_of(group.shard);
-    // Who is fit before who isn't, then the map's order; who isn't in it comes after, by number.
+    // Succession order: healthy nodes first, then the map's order, then nodes outside the map by id.
     let place = |node: NodeId| {
         let at = order.iter().position(|(n, _)| *n == node);
         let unfit = if node == me.node { !me.fit } else { lives.is_unfit(node) };
@@ -73,7 +71,7 @@ fn follower(group: &Group, lives: &Lives, me: Me, now: u64, map: &ClusterMap) ->
     let rank = match log {
         Log::Longer => 0,
         Log::Unknown => voters.filter(before).filter(able).count(),
-        // After everyone.
+        // Campaign last.
         Log::Shorter => voters.count(),
     };
     let follower = Follower {
@@ -104,7 +102,7 @@ fn leader(group: &Group, lives: &Lives, now: u64) -> Part {
             .map(|(least, at)| least.min(group.rest.ago(at.elapsed())));
         matched &= data.replication.as_ref().and_then(|m| m.get(id).copied()?) == data.last_log;
     }
-    // Between two configurations there is something to do.
+    // A group does not quiesce during a membership change.
     matched &= members.log_id() == server.committed_membership_config.log_id();
     matched &= members.membership().get_joint_config().len() == 1;
     Part::Leads(Leader {
@@ -114,7 +112,7 @@ fn leader(group: &Group, lives: &Lives, now: u64) -> Part {
     })
 }
 
-/// What a leader asks, and whom: the replicas on living nodes. `None`: something was logged since it had `applied` all.
+/// The vote, last log id and live recipients of a quiesce request. `None` if the log has grown past `applied`.
 pub(super) fn question(
     group: &Group,
     lives: &Lives,
@@ -131,8 +129,8 @@ pub(super) fn question(
     (last.map_or(0, |last| last.index) == applied).then_some((server.vote, last, living))
 }
 
-/// Whether a replica follows the leader of `vote` at `from`, has applied all up to `last`, has nothing beyond it, and no
-/// timer.
+/// Whether a replica may quiesce: it follows the leader of `vote` on node `from`, its log and applied state end at
+/// `last`, and it has no pending timer.
 pub(super) fn is_at(group: &Group, from: NodeId, vote: &Vote, last: Option<LogId>) -> bool {
     let server = group.raft.server_metrics();
     let data = group.raft.data_metrics();
@@ -147,7 +145,7 @@ pub(super) fn is_at(group: &Group, from: NodeId, vote: &Vote, last: Option<LogId
     follows && at && group.led().leader == Some(from) && !group.replica.state.read().shard.has_timers()
 }
 
-/// Whether a replica that is where its leader is has the leader's state; if not, it stops.
+/// Whether a caught-up replica's state digest equals the leader's. A mismatch stops the replica.
 pub(super) fn agrees(group: &Group, ask: &pb::RestAsk) -> bool {
     let index = ask.last.as_ref().map_or(0, |last| last.index);
     let own = {
@@ -155,12 +153,12 @@ pub(super) fn agrees(group: &Group, ask: &pb::RestAsk) -> bool {
         (state.applied == index).then(|| state.digest())
     };
     let Some(own) = own else { return false };
-    // Both are taken now: the one must be noted before the other is compared with it.
+    // Record the local digest first, so that the leader's can be compared with it.
     let marked = group.replica.marks.lock().mark(index, own);
     marked.is_ok() && group.compare(index, &ask.digest)
 }
 
-/// A leader's mark, for each follower.
+/// Queues the leader's state digest for each follower.
 pub(super) fn marks(group: &Group, index: u64, digest: &[u8], out: &mut super::Out) {
     let server = group.raft.server_metrics();
     let server = server.borrow_watched();
@@ -175,7 +173,7 @@ pub(super) fn marks(group: &Group, index: u64, digest: &[u8], out: &mut super::O
     }
 }
 
-/// How long until the next timer of a shard comes due, on its own clock; 0 if there is none but something is to do.
+/// Shard time until the next timer is due, or 0 if there is none.
 pub(super) fn until_timer(group: &Group) -> u64 {
     let state = group.replica.state.read();
     let due = state.shard.next_deadline();
@@ -189,7 +187,8 @@ pub(super) fn has_replica_on(group: &Group, node: NodeId) -> bool {
     server.membership_config.nodes().any(|(_, home)| home.node() == node)
 }
 
-/// Whether a replica that rests has lost its leader: the node is gone, or lives another life than when it was heard.
+/// Whether a quiesced replica has lost its leader, because the leader's node is down or has restarted since its last
+/// message.
 pub(super) fn is_orphan(group: &Group, lives: &Lives, me: NodeId, now: u64) -> bool {
     match group.led().leader {
         Some(node) if node == me => false,

@@ -1,87 +1,84 @@
-//! What a replica does next, by the clock and by who lives: speak up, ask to rest, rest, stand.
+//! Sans-IO election and heartbeat timer for one replica: decides when to send a heartbeat, quiesce or campaign.
 //!
-//! openraft's own timers are off; these decisions stand for them, so that one look at all replicas of a node costs what
-//! one group's timer would.
+//! It replaces openraft's timers, so that ticking all replicas of a node costs about as much as one group's timer.
 //!
-//! **A leader** says a heartbeat when the slowest of its living followers last acknowledged something `fresh` ago. A
-//! live shard's beats do that ten times a second, so it needs no heartbeat of its own. When it has had nothing to do for
-//! `rest_after`, and every living follower has all that it has, it asks them to rest *in place of* a heartbeat; once
-//! all have said yes, and nothing happened meanwhile, it rests too. Until then, and if anyone says no, the next
-//! heartbeat wakes whoever rests already.
+//! **A leader** sends a heartbeat when the last acknowledgement of its slowest live follower is `fresh` old. A shard
+//! with a live auction commits ten tick entries a second and needs none. After `rest_after` of idleness, with all live
+//! followers caught up, the leader sends a quiesce request *instead of* a heartbeat. It quiesces once all have agreed,
+//! unless something happened in between. Otherwise its next heartbeat wakes the followers that already quiesced.
 //!
-//! **A follower** stands when its leader is gone, in order of succession: the first at once, the others a `step` later
-//! each, so that candidates don't split the vote. Gone means, with `silence` the leader's lease:
+//! **A follower** campaigns when its leader is gone. Followers go in succession order, one `step` apart, to avoid split
+//! votes. The timeout depends on the evidence (`silence` is the leader's lease):
 //!
 //! ```text
-//!   leader's process has ended (`lives`)       at once, and by right of succession: nobody's lease stands against it. Once:
-//!                                             the claim counts only where that leader's log came; then like the next
-//!   leader's node lost, or in another life    silence since the leader's last word, not before it was seen to be lost
-//!   no leader known (an election failed)      silence since anyone's last word; an heir: a step and a throw of dice later
-//!   node lives, its replica says nothing      three silences: a busy node is no dead one
+//!   leader's process exited (`lives`)    none, and voters ignore the lease. Tried once, as it works only if the log
+//!                                        matches that leader's; after that, as in the next row
+//!   leader's node lost or restarted      `silence` since the leader's last message, and not before the detection
+//!   no known leader (election failed)    `silence` since any message; after a forced campaign, a step plus jitter
+//!   node alive, but its replica silent   3 x `silence`, because the node may only be busy
 //! ```
 //!
-//! Whose log is longer than a candidate's stands at once, and whose log is shorter last: votes that were refused told them.
-//!
-//! Values in, values out; time is an argument. Deliberately absent: openraft, sockets, the state (what is *still* comes
-//! as a question that is asked only when the answer matters).
+//! Rejected votes reveal which log is longer. A replica with a longer log campaigns at once, and one with a shorter log
+//! last.
 
 use super::lives::Known;
 
-/// The paces, in ms.
+/// Intervals, in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Options {
-    /// Between heartbeats that are due.
+    /// Minimum interval between heartbeats.
     pub(crate) pace: u64,
-    /// A follower that acknowledged something so recently needs no heartbeat.
+    /// A follower that acknowledged within this time needs no heartbeat.
     pub(crate) fresh: u64,
     /// The leader's lease.
     pub(crate) silence: u64,
-    /// Between two in the order of succession; also the least time between two stands.
+    /// Delay between ranks in the succession order, and the minimum interval between campaigns.
     pub(crate) step: u64,
-    /// Nothing to do for so long, and the shard rests. 0: never.
+    /// Idle time after which the shard quiesces. 0 disables quiescence.
     pub(crate) rest_after: u64,
 }
 
-/// What a replica is to do.
+/// A replica's next action.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Do {
-    /// Say a heartbeat.
+    /// Send a heartbeat.
     Speak,
-    /// Ask the living followers to rest.
+    /// Send a quiesce request to the live followers.
     Ask,
-    /// Rest, unless something happened since the question.
+    /// Quiesce, unless there was activity since the request.
     Rest,
-    /// Stand for election.
+    /// Campaign.
     Stand,
-    /// Stand as the heir of a leader whose process has ended: voters needn't wait until its lease is over.
+    /// Force a campaign after the leader's process exited. Voters do not wait for its lease to expire.
     Inherit,
 }
 
-/// A leader as it is now.
+/// A leader's current state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Leader {
-    /// Its last index: a change is work.
+    /// The last log index. A change counts as activity.
     pub(crate) last: u64,
-    /// When the slowest living follower sent what it acknowledged last; `None`: nothing yet. No follower lives: now.
+    /// Send time of the message that the slowest live follower last acknowledged. `None` before its first
+    /// acknowledgement, and the current time if no follower is alive.
     pub(crate) acked: Option<u64>,
-    /// All is applied, and every living follower has it.
+    /// Every entry is applied, and replicated to every live follower.
     pub(crate) matched: bool,
 }
 
-/// A follower as it is now.
+/// A follower's current state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Follower {
-    /// When a leader was heard last, or a vote given.
+    /// When it last accepted a leader's message or granted a vote.
     pub(crate) heard: u64,
-    /// The leader's node; `None`: no leader is known.
+    /// Liveness of the leader's node, or `None` if no leader is known.
     pub(crate) leader: Option<Known>,
-    /// Living replicas that come before this one in the order of succession.
+    /// Number of live replicas ahead of this one in the succession order.
     pub(crate) rank: u64,
-    /// Somebody with less of the log stood, or refused its vote.
+    /// An election showed that another replica has a shorter log.
     pub(crate) longer: bool,
-    /// Its own node is about to stop.
+    /// This node is shutting down.
     pub(crate) leaves: bool,
-    /// Spreads what would coincide.
+    /// Random value for election jitter.
     pub(crate) dice: u64,
 }
 
@@ -92,27 +89,28 @@ struct Asking {
     of: u32,
 }
 
-/// What must be remembered of a replica between two looks.
+/// A replica's timer state between ticks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Watch {
-    /// When it was last seen to lead.
+    /// When it was last seen as leader.
     led: u64,
     last: u64,
     worked: u64,
     spoke: Option<u64>,
     asking: Option<Asking>,
     stood: Option<u64>,
-    /// It stood as an heir, and nobody leads yet.
+    /// It forced a campaign, and no leader is known yet.
     heir: bool,
-    /// It claimed to be the heir of the leader that ended then. If that one is still thought to lead, the claim didn't count.
+    /// Exit time of the leader against which it last forced a campaign. If that leader is still current, the attempt
+    /// failed.
     claimed: Option<u64>,
 }
 
-/// A question to which an answer hasn't come after so many paces is void.
+/// Timeout of a quiesce request, in heartbeat intervals.
 const ASK_PACES: u64 = 3;
 
 impl Watch {
-    /// A replica that begins now.
+    /// Creates the timer of a replica that starts at `now`.
     pub(crate) fn new(now: u64) -> Watch {
         Watch {
             worked: now,
@@ -120,18 +118,18 @@ impl Watch {
         }
     }
 
-    /// Something happened: whatever was asked is void, and idleness begins anew.
+    /// Records activity: cancels any quiesce request and restarts the idle timer.
     pub(crate) fn stirred(&mut self, now: u64) {
         self.worked = now;
         self.asking = None;
     }
 
-    /// The question went out to so many.
+    /// Records that a quiesce request was sent to `of` followers.
     pub(crate) fn asked(&mut self, now: u64, of: u32) {
         self.asking = Some(Asking { at: now, yes: 0, of });
     }
 
-    /// An answer to the question of `at`.
+    /// Records a response to the quiesce request sent at `at`.
     pub(crate) fn answered(&mut self, at: u64, yes: bool) {
         if let Some(asking) = &mut self.asking
             && asking.at == at
@@ -140,13 +138,14 @@ impl Watch {
                 asking.yes += 1;
             } else {
                 self.asking = None;
-                // Idleness is not over, but it isn't asked about again at once.
+                // Wait for another idle period before the next request.
                 self.worked = self.worked.max(at);
             }
         }
     }
 
-    /// A leader's next step. `still`: nothing waits, nothing flies, no timer pends, no start is near.
+    /// A leader's next action. `still` is called lazily, and returns whether the shard has no commands, timers or
+    /// imminent starts.
     pub(crate) fn lead(&mut self, now: u64, o: &Options, leader: Leader, still: impl FnOnce() -> bool) -> Option<Do> {
         (self.stood, self.led) = (None, now);
         if leader.last != self.last {
@@ -166,7 +165,7 @@ impl Watch {
         }
         let spoke_ago = self.spoke.map(|at| now.saturating_sub(at));
         let idle = o.rest_after > 0 && now >= self.worked + o.rest_after;
-        // A heartbeat that is under way would wake whom we ask.
+        // A heartbeat in flight would wake the followers again.
         let quiet = spoke_ago.is_none_or(|ago| ago >= o.pace);
         if idle && quiet && leader.matched && still() {
             return Some(Do::Ask);
@@ -179,15 +178,15 @@ impl Watch {
         None
     }
 
-    /// A follower's next step.
+    /// A follower's next action.
     pub(crate) fn follow(&mut self, now: u64, o: &Options, follower: Follower) -> Option<Do> {
         (self.asking, self.worked) = (None, now);
         if follower.leaves {
-            // It would unseat whom it has just handed its shard to, and be gone.
+            // It would depose the node that it just transferred the shard to, and then exit.
             return None;
         }
         let turn = follower.rank * o.step;
-        // Who led until now has heard no leader for long, and would unseat the one that follows it before anyone knows of that one.
+        // A former leader has received no leader message for a long time, and must not depose its successor at once.
         let heard = follower.heard.max(self.led);
         let ended = match follower.leader {
             Some(Known::Lost { at, surely: true }) => Some(at),
@@ -198,17 +197,17 @@ impl Watch {
             self.heir = false;
         }
         let mut due = match follower.leader {
-            // Nobody needs to be waited for: what failed was only this election.
+            // Only this election failed, so there is no lease to wait for.
             None if self.heir || follower.longer => heard + turn,
             Some(Known::Lost { at, .. }) if heir && follower.longer => at,
             Some(Known::Lost { at, .. }) if heir => at + turn,
             Some(Known::Lost { at, .. }) => (heard + o.silence).max(at + turn),
-            // It started again since: what it led, it leads no more.
+            // The leader's node restarted, so it no longer leads.
             Some(Known::Alive { since }) if since > heard => (heard + o.silence).max(since + turn),
             Some(Known::Alive { .. } | Known::Unknown) => heard + o.silence * 3 + turn,
             None => heard + o.silence + turn,
         };
-        // Who was refused by someone with less of the log has only learnt of another vote: the next one counts for more.
+        // Skip the backoff after a rejection by a replica with a shorter log: the next term will outrank its vote.
         if let Some(stood) = self.stood.filter(|_| !follower.longer) {
             due = due.max(stood + o.step + follower.dice % o.step.max(1));
         }
@@ -244,7 +243,7 @@ mod tests {
         }
     }
 
-    /// When a leader with a follower that acknowledged at `acked` speaks, looked at every 25 ms from 10,000 on.
+    /// The times of a leader's heartbeats, given its follower's acknowledgements. Ticks every 25 ms from 10,000.
     fn speaks(acked: impl Fn(u64) -> Option<u64>) -> Vec<u64> {
         let mut watch = Watch::new(0);
         let o = Options { rest_after: 0, ..O };
@@ -265,7 +264,7 @@ mod tests {
             (10_050..10_401).step_by(50).collect::<Vec<_>>(),
             "one that stopped"
         );
-        // One that answers each heartbeat: one every `fresh`.
+        // A follower that acknowledges each heartbeat gets one every `fresh`.
         let mut watch = Watch::new(0);
         let (mut acked, mut spoken) = (9_900, 0);
         for now in (10_000..13_000).step_by(25) {
@@ -279,7 +278,7 @@ mod tests {
 
     #[test]
     fn a_leader_rests_when_all_have_said_yes_and_nothing_happened() {
-        // (what happens after the question, what the next look says)
+        // (name, events after the quiesce request, action on the next tick)
         type Then = fn(&mut Watch);
         let cases: [(&str, Then, Option<Do>); 6] = [
             ("nothing yet", |_| {}, None),
@@ -310,7 +309,7 @@ mod tests {
         ];
         for (name, then, next) in cases {
             let mut watch = Watch::new(0);
-            // The first look sees an index that it didn't know, which is work.
+            // The first tick sees a new index, which counts as activity.
             assert_eq!(watch.lead(10_000, &O, leader(Some(9_990), true), || true), None);
             assert_eq!(
                 watch.lead(20_000, &O, leader(Some(19_990), true), || true),
@@ -364,7 +363,7 @@ mod tests {
         );
     }
 
-    /// When a follower that last heard at 10,000 stands first, looked at every 5 ms.
+    /// The first campaign of a follower whose last leader message came at 10,000. Ticks every 5 ms.
     fn stands(leader: Option<Known>, rank: u64) -> Option<(Do, u64)> {
         let mut watch = Watch::new(0);
         let follower = Follower {
@@ -452,7 +451,7 @@ mod tests {
         );
     }
 
-    /// An heir's first stand was in vain: when it stands again.
+    /// The time of the next campaign after a forced one failed.
     fn stands_again(rank: u64, longer: bool, dice: u64) -> Option<u64> {
         let mut watch = Watch::new(0);
         let follower = |leader, rank, longer| Follower {
@@ -487,8 +486,8 @@ mod tests {
         }
     }
 
-    /// A leader that ended before its log was matched with ours: openraft takes nobody for its heir. Both survivors claimed that
-    /// again and again, and the shard stood still until the node was back.
+    /// openraft ignores a forced campaign if the dead leader's log never matched the local one. Repeating it would
+    /// leave the shard leaderless until that node returns.
     #[test]
     fn an_heir_whose_claim_did_not_count_stands_like_everyone() {
         let mut watch = Watch::new(0);
@@ -511,8 +510,8 @@ mod tests {
         assert_eq!(look(12_100, 12_090), Some(Do::Inherit), "of the next one that ends");
     }
 
-    /// It had heard no leader since it was elected, and took the shard back from the node that it had just handed it to, before
-    /// that one was heard of.
+    /// A former leader has received no leader message since its own election. It must not take the shard back before
+    /// its successor's first heartbeat.
     #[test]
     fn who_led_until_now_gives_the_next_leader_time() {
         let mut watch = Watch::new(0);

@@ -1,17 +1,16 @@
-//! A snapshot from another node: taken in piece by piece, checked, installed.
+//! Receives a snapshot from the leader in chunks, verifies it and installs it. Transfers are resumable.
 //!
-//! Who sends asks first how much of this snapshot is here (`have`), then sends the rest. The newest sender of a group has the
-//! word: whatever an older one still sends (a leader that was deposed, a connection that died without a word) ends when
-//! its next piece comes.
+//! The sender first queries how much is already here (`have`), and then sends the remainder. A group's newest transfer
+//! wins. An older one, from a deposed leader or a half-open connection, is aborted at its next chunk.
 //!
-//! What the snapshot leaves out (`cold`) comes before it in the same stream, record by record, as far as it isn't here; a record
-//! counts when it is whole, is the auction that it says, and was written. All together must make the sum that the snapshot names, and
-//! be durable, before it is installed. Records that came before a restart of this node are here, too.
+//! Cold records are not part of the snapshot, so the missing ones precede it in the same stream. A record counts once
+//! it is complete, validated and written, and it survives a restart. Before installation, all records must be durable
+//! and match the checksum in the snapshot.
 //!
-//! A snapshot that would leave less than the low-water mark free is refused before its first piece: it would take the room
-//! that the log needs.
+//! A snapshot that would leave less free space than the low-water mark is rejected up front, because the WAL needs that
+//! space.
 //!
-//! Deliberately absent: the file (`snapshot::incoming`), and the pace (the sender's).
+//! `snapshot::incoming` manages the file. The sender does the rate limiting.
 
 use super::Groups;
 use crate::{
@@ -28,15 +27,15 @@ use proto::raft::v1::{self as pb, snapshot_chunk::Part};
 use std::{collections::HashMap, io, sync::Arc};
 use tonic::{Status, Streaming};
 
-/// Longest snapshot that is taken in.
+/// Maximum size of an incoming snapshot.
 const SNAPSHOT_MAX: u64 = 4 * 1024 * 1024 * 1024;
 
-/// Whose turn it is to send a group's snapshot.
+/// The generation number of each group's current inbound transfer.
 #[derive(Default)]
 pub(super) struct Arrivals(Mutex<HashMap<u32, u64>>);
 
 impl Arrivals {
-    /// The newest sender's turn.
+    /// Starts a new generation, which supersedes any earlier transfer.
     fn begin(&self, group: u32) -> u64 {
         let mut turns = self.0.lock();
         let turn = turns.entry(group).or_default();
@@ -68,7 +67,7 @@ fn disk(error: &io::Error) -> Status {
     }
 }
 
-/// What is here of the snapshot that `head` names, open to be gone on with.
+/// Checks the sender and the free space, and opens the partial file for the snapshot in `head`.
 async fn open(
     groups: &Groups,
     speaker: Option<Speaker>,
@@ -95,7 +94,7 @@ async fn open(
         let cold_missing = cold_bytes.saturating_sub(cold.bytes());
         let incoming = Incoming::open(place.disk.clone(), &place.dir, id)?;
         let missing = (id.size - incoming.have()).saturating_add(cold_missing);
-        // Where nobody can tell how much is free, the disk tells soon enough.
+        // If the free space is unknown, proceed: a full disk fails the write.
         let free = place.disk.free(&place.dir).unwrap_or(u64::MAX);
         if missing > 0 && free < missing.saturating_add(low_water) {
             let what = format!("a snapshot of {missing} bytes more would leave too little free");
@@ -107,7 +106,7 @@ async fn open(
     Ok((group, incoming))
 }
 
-/// How much of it is here.
+/// Reports how much of the snapshot and its cold records is already here.
 pub(super) async fn have(
     groups: &Groups,
     speaker: Option<Speaker>,
@@ -121,14 +120,14 @@ pub(super) async fn have(
     })
 }
 
-/// A record on its way in.
+/// A partly received cold record.
 #[derive(Default)]
 struct Growing {
     number: u64,
     bytes: Vec<u8>,
 }
 
-/// Takes a piece of a record in.
+/// Receives one chunk of a cold record, and stores the record once it is complete.
 async fn take_cold(group: &Group, growing: &mut Growing, piece: pb::ColdPiece) -> Result<(), Status> {
     if piece.at == 0 {
         *growing = Growing {
@@ -160,7 +159,7 @@ async fn take_cold(group: &Group, growing: &mut Growing, piece: pb::ColdPiece) -
     })
 }
 
-/// Takes in what is missing, and installs the whole.
+/// Receives the missing chunks and installs the snapshot.
 pub(super) async fn install(
     groups: &Groups,
     speaker: Option<Speaker>,
@@ -210,9 +209,9 @@ pub(super) async fn install(
     };
     let response = group.raft.install_full_snapshot(vote, snapshot).await;
     group.rest.hear();
-    // A replica that is stopping installs nothing; its next life can.
+    // A stopping replica installs nothing. The file is kept for after the restart.
     let response = response.map_err(|fatal| Status::unavailable(fatal.to_string()))?;
-    // Installed, it has another name by now; else it is of no use any more.
+    // An installed file has been renamed. Otherwise it is obsolete.
     let disk = group.snapshots.disk.clone();
     let _ = blocking(move || disk.remove(&path)).await;
     Ok(pb::SnapshotReply {

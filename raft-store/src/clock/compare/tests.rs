@@ -1,9 +1,9 @@
-//! Nodes that compare clocks, in virtual microseconds: real delays, wrong clocks, and who is told what.
+//! Skew detection tests: simulated nodes with network delays and faulty clocks, in virtual microseconds.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 use super::*;
 use proptest::prelude::*;
 
-/// A clock that was set wrong: `rate_ppm` against real time, and steps (when, by how much), µs.
+/// A simulated clock with a rate error, steps as (time, size), and a wall clock offset.
 #[derive(Clone, Default, Debug)]
 struct Crystal {
     rate_ppm: i64,
@@ -25,43 +25,43 @@ impl Crystal {
 
 const MS: u64 = 1_000;
 
-/// A word on its way.
+/// A clock sample in flight.
 #[derive(Clone, Copy)]
 struct Flying {
     arrives: u64,
     to: usize,
     from: usize,
-    /// Of the speaker's process.
+    /// The sender's incarnation.
     life: u64,
     word: Word,
 }
 
-/// What happens to a node besides its clock, at so many ms.
+/// A fault that is unrelated to the node's clock.
 #[derive(Clone, Copy, Debug)]
 enum Trouble {
-    /// Its process starts again: its monotonic clock has another origin.
+    /// The process restarts, so its monotonic clock gets a new origin.
     Restart,
-    /// Its process stands for so many ms, its clocks don't.
+    /// The process freezes for this many milliseconds while its clocks keep running.
     Freeze(u64),
-    /// What is said to it and by it arrives when so many ms are over.
+    /// Its incoming and outgoing samples are delayed for this many milliseconds.
     Hold(u64),
 }
 
-/// Nodes, words on their way, and one clock that is right.
+/// The simulation: nodes, samples in flight, and true time.
 struct World {
     crystals: Vec<Crystal>,
     nodes: Vec<Compare>,
     lives: Vec<u64>,
-    /// What each node's monotonic clock counts from, µs.
+    /// The origin of each node's monotonic clock.
     origins: Vec<u64>,
-    /// Until when a node's process stands, and until when its words are held, µs.
+    /// When each node's freeze ends. `held` is when its network delay ends.
     frozen: Vec<u64>,
     held: Vec<u64>,
     troubles: Vec<(u64, usize, Trouble)>,
     flying: Vec<Flying>,
     t: u64,
     dice: u64,
-    /// Longest delay of one word, µs.
+    /// Maximum delay of a sample.
     delay: u64,
 }
 
@@ -113,7 +113,7 @@ impl World {
         }
     }
 
-    /// So many ms more: everybody speaks every 50 ms.
+    /// Advances by `ms`. Each node sends samples every 50 ms.
     fn run(&mut self, ms: u64) {
         for _ in 0..ms {
             self.t += MS;
@@ -181,7 +181,7 @@ fn step(us: i64) -> Crystal {
     }
 }
 
-/// Runs until node 0 knows that it strays, at most 15 s after 5 s; tells after how many ms of those, and what it found.
+/// Runs 5 s, then up to 15 s until node 0 detects its own fault. Returns the extra milliseconds and the fault.
 fn found(crystals: &[Crystal], delay: u64) -> Option<(u64, Fault)> {
     let mut world = World::new(crystals, delay, 7);
     world.run(5_000);
@@ -285,7 +285,7 @@ fn another_life_begins_anew() {
     let good = Crystal::default();
     let mut world = World::new(&[good.clone(), good.clone(), good], 1_000, 3);
     world.run(3_000);
-    // Node 1 started again: its clock has another origin.
+    // Node 1 restarted, so its clock has a new origin.
     let word = Word {
         clocks: Clocks { mono: 5, wall: 7 },
         echo: None,
@@ -295,8 +295,8 @@ fn another_life_begins_anew() {
     assert!(!world.nodes[0].drifts(now).contains_key(&NodeId(1)));
 }
 
-/// What an echo is worth to a process in its life 2, at 5,000 ms of its clock: (name, its life, its `mono` and for how long it
-/// was held, ms; the error that is kept, ms, if it is taken at all).
+/// The receiver is in incarnation 2, at 5,000 ms. Each row is (name, echoed incarnation, echoed `mono`, hold time,
+/// expected error or `None` if discarded), in milliseconds.
 #[test]
 fn an_echo_bounds_the_error_by_its_own_round_trip_or_not_at_all() {
     for (name, life, mono, held, error) in [
@@ -342,13 +342,13 @@ fn an_echo_bounds_the_error_by_its_own_round_trip_or_not_at_all() {
     }
 }
 
-/// A process starts again and stands at once: what waits for it when it goes on are words that give back what it said in its
-/// life before, and they waited for longer than its clock is ahead of that.
+/// A process restarts and freezes at once. On resuming it finds echoes from its previous incarnation, whose apparent
+/// round trips are shorter than the time that they really waited.
 #[test]
 fn echoes_of_a_life_before_accuse_nobody() {
     let good = Crystal::default();
     let mut world = World::new(&[good.clone(), good.clone(), good], 2_000, 3);
-    // Node 0 counts from 0, twice.
+    // Node 0's clock restarts from 0 twice.
     world.troubles = vec![
         (1, 0, Trouble::Restart),
         (600, 0, Trouble::Restart),
@@ -417,7 +417,7 @@ fn any_trouble() -> impl Strategy<Value = Trouble> {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
-    /// However slow and uneven the network is, nobody is accused whose clock is within the bound, and the majority never is.
+    /// No network delay or jitter makes a clock within the bound look faulty.
     #[test]
     fn a_slow_network_accuses_nobody(seed in any::<u64>(), delay in 1u64..900_000, ppm in proptest::collection::vec(-2_000i64..2_000, 3..6)) {
         let crystals: Vec<_> = ppm.iter().map(|p| rate(*p)).collect();
@@ -431,7 +431,7 @@ proptest! {
         }
     }
 
-    /// Nor do restarts, frozen processes and words that are held, in any order and all at once.
+    /// No combination of restarts, freezes and delayed samples makes a correct clock look faulty.
     #[test]
     fn restarts_freezes_and_held_words_accuse_nobody(
         seed in any::<u64>(),
@@ -449,7 +449,7 @@ proptest! {
         }
     }
 
-    /// A good node is never told that it strays, whatever one other does.
+    /// One faulty clock never makes another node consider its own clock faulty.
     #[test]
     fn one_bad_clock_costs_no_good_node(seed in any::<u64>(), ppm in -200_000i64..200_000, us in -3_000_000i64..3_000_000) {
         let bad = Crystal { rate_ppm: ppm, steps: vec![(2_000_000, us)], wall_off: 0 };

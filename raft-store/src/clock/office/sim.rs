@@ -1,23 +1,23 @@
-//! The simulation of offices: the real `Office`, `Clock`, `Lanes`, `Pending` and `Shard` in virtual milliseconds, over a
-//! log in memory that does everything a Raft log may do to them.
+//! Deterministic simulation of the leader: runs the real `Office`, `Clock`, `Lanes`, `Pending` and `Shard` in virtual
+//! milliseconds, on an in-memory log with Raft's failure modes.
 //!
 //! ```text
-//!   edges (`edges`): send, lose patience, send again, same id twice, same id with another body
+//!   edges (`edges`): send, time out, retry, duplicate an id, reuse an id with another body
 //!      |  ^ replies
 //!      v  |
 //!   three nodes: Shard + Office --propose--> queue --commit in order--> log --apply--> three nodes
-//!                                  ^ terms, rejections, unknown outcomes, what is in flight at an election may survive
-//!   faults: crash, freeze, cut, no quorum, slow commits, election, rejection, an outcome that is told as unknown
+//!                                  ^ terms, rejections, unknown outcomes; in-flight entries may survive an election
+//!   faults: crash, freeze, partition, quorum loss, slow commits, election, rejection, unknown outcome
 //! ```
 //!
-//! After each schedule `checks` looks for broken promises, by the names of the reference model (`clock_model.py` in the
-//! tests of `auction`): agree, repack, monotone, fast, in_time, interregnum, eaten, given, late, once, hang, declared.
+//! After each schedule, `checks` verifies the invariants. They have the names used in the reference model
+//! (`clock_model.py` in the tests of `auction`): `agree`, `repack`, `monotone`, `fast`, `in_time`, `interregnum`,
+//! `eaten`, `given`, `late`, `once`, `hang` and `declared`.
 //!
-//! A check is worth something only if it fails for the mistake that it is for. So the code under test knows some mistakes
-//! (`Plant`: all of the model's that concern a leader), and a test shows that each of them is caught. Those of `apply` are
-//! planted in the auction core's own tests.
+//! The checks are mutation-tested. `Plant` injects each of the model's leader bugs, and a test shows that each is
+//! caught. The `auction` crate's tests inject the bugs in `apply`.
 //!
-//! Deliberately absent: tasks, sockets, disks. `tests/clock_proposer.rs` has the task, the host's tests have the rest.
+//! `tests/clock_proposer.rs` covers the proposer task, and the host's tests cover sockets and disks.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
@@ -41,36 +41,36 @@ use std::{
     sync::Arc,
 };
 
-/// Known mistakes, for tests that prove the checks.
+/// Injected bugs that the checks must catch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Plant {
-    /// One of the clock's.
+    /// A bug in the clock.
     Clock(clock::Plant),
-    /// Another body is answered dup_body from the pending map.
+    /// The pending map replies `dup_body` to a different body.
     PendingDupBody,
-    /// A lane's bound looks at this lane only.
+    /// Queue limits are per auction instead of shared.
     OwnBound,
-    /// A new office stamps and promises from `top` even for a lane that was behind it.
+    /// A new epoch uses `top` as timestamp and watermark even for an auction that had a backlog.
     BaseForAll,
-    /// A scheduled start is proposed when wall time passes it, not as long as it has passed.
+    /// A scheduled start is proposed only at the moment when it becomes due.
     StartOnce,
-    /// Lanes whose close is due get no turns before the others.
+    /// Queues with a due close get no priority.
     FairOnly,
-    /// After a rejected proposal the office goes on without a new base and grace.
+    /// After a rejected proposal the epoch continues, without a new base and grace period.
     SameOffice,
-    /// The same, and numbers go on after the rejected one.
+    /// Like `SameOffice`, and entry numbers continue after the rejected one.
     NumberGoesOn,
-    /// A command is stamped before it is decoded, and placed after it.
+    /// A command is timestamped before decoding, and queued only after it.
     DecodeGap,
-    /// The proposer looks at the lanes first, and reads the clock then.
+    /// The proposer scans the queues before it reads the clock.
     LanesFirst,
-    /// A new office counts the hold from applying the entry that holds `top`, not from receiving it.
+    /// A new epoch measures the stall from applying the entry that set `top`, instead of from receiving it.
     HeldFromApply,
-    /// Busy and not judged are final for the client.
+    /// The client treats `Busy` and `NotJudged` as final.
     BusyVerdict,
 }
 
-/// What another body is told by the plant `PendingDupBody`.
+/// The verdict that the injected bug `PendingDupBody` returns.
 pub(crate) fn dup_body(shard: &Shard, command: &Command) -> Verdict {
     let view = shard.view(&command.auction).unwrap();
     Verdict {
@@ -89,7 +89,7 @@ pub(crate) fn dup_body(shard: &Shard, command: &Command) -> Verdict {
 
 /// Commit latency without faults, ms.
 const LATENCY: (u64, u64) = (2, 25);
-/// How long an edge takes to learn of a new office, ms.
+/// Milliseconds until an edge learns of a new leader epoch.
 const LEARN: (u64, u64) = (2, 60);
 const END: u64 = 40_000;
 
@@ -105,7 +105,7 @@ fn options(window: usize) -> Options {
     }
 }
 
-/// What kind of trouble a schedule is.
+/// The kind of schedule.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Kind {
     Faults,
@@ -125,7 +125,7 @@ enum Trouble {
     Forget,
 }
 
-/// Who waits for a reply: a request, its try, the node that will answer.
+/// A waiting sender: (request, attempt, node that replies).
 type Waiter = (usize, u32, usize);
 
 enum What {
@@ -229,15 +229,15 @@ struct Node {
     shard: Shard,
     applied: usize,
     office: Option<Office<Waiter>>,
-    /// Which of `World::offices` that is.
+    /// The index of `office` in `World::offices`.
     office_no: usize,
     up: bool,
     cut: bool,
     frozen: u64,
-    /// When this replica received the entry that holds `top`.
+    /// When this replica received the entry that set `top`.
     heard: u64,
     wake: Option<u64>,
-    /// Fates that came before those of earlier entries did: told in order, as the proposer's futures are.
+    /// Outcomes that arrived out of order. They are delivered in entry order, like the proposer's futures.
     landed: BTreeMap<u64, Landed>,
 }
 
@@ -247,12 +247,12 @@ enum Landed {
     Unknown,
 }
 
-/// What is remembered of an office for the checks.
+/// A leader epoch's history, for the checks.
 struct Past {
     id: auction::Office,
     base: Stamp,
     took: u64,
-    /// Every reading: (real, stamp).
+    /// Every clock reading, as (real time, shard time).
     samples: Vec<(u64, u64)>,
 }
 
@@ -268,7 +268,7 @@ struct Outage {
     reading: u64,
 }
 
-/// A stamp that some office gave a command.
+/// A timestamp that a leader epoch assigned to a command.
 struct Given {
     office: usize,
     stamp: Stamp,
@@ -286,7 +286,7 @@ struct World {
     auctions: Vec<AuctionId>,
     nodes: Vec<Node>,
     options: Options,
-    // the log
+    // The log.
     log: Vec<Arc<Entry>>,
     logged_at: Vec<u64>,
     queue: VecDeque<Queued>,
@@ -297,7 +297,7 @@ struct World {
     slow: u64,
     no_quorum: bool,
     reject_next: Option<Landed>,
-    // what was seen
+    // Observations for the checks.
     offices: Vec<Past>,
     office_now: Option<usize>,
     outages: Vec<Outage>,
@@ -308,7 +308,7 @@ struct World {
     requests: Vec<edges::Request>,
     open: usize,
     told: BTreeMap<(auction::Key, u64), Vec<Result<(), Reason>>>,
-    /// The node that edges take for the leader.
+    /// The node that the edges believe to be the leader.
     known: usize,
     known_office: usize,
     faults_end: u64,
@@ -316,7 +316,7 @@ struct World {
     bad: Vec<(&'static str, String)>,
 }
 
-/// Half of the hot schedules have all closes at once.
+/// In half of the hot schedules, all auctions close at the same time.
 fn together(kind: Kind, seed: u64) -> bool {
     kind == Kind::Hot && seed.is_multiple_of(2)
 }
@@ -409,12 +409,11 @@ impl World {
         self.dice.range(LATENCY.0, LATENCY.1 + 1) * self.slow
     }
 
-    /// A node's monotonic clock: each began at another time.
+    /// A node's monotonic clock. Each node has its own origin.
     fn mono(&self, node: usize) -> u64 {
         self.t + 1_000_003 * (node as u64 + 1)
     }
 
-    // ---- running
 
     fn run(mut self) -> Self {
         self.elect(0);
@@ -514,7 +513,7 @@ impl World {
     }
 }
 
-/// One schedule, checked. What is broken, by name.
+/// Runs one schedule and returns the violated invariants.
 fn broken(seed: u64, plant: Option<Plant>, kind: Option<Kind>) -> Vec<(&'static str, String)> {
     World::new(seed, plant, kind).run().check()
 }
@@ -550,7 +549,7 @@ fn every_planted_mistake_is_caught() {
         BaseForAll, BusyVerdict, Clock, DecodeGap, FairOnly, HeldFromApply, LanesFirst, NumberGoesOn, OwnBound,
         PendingDupBody, SameOffice, StartOnce,
     };
-    // The third is where the search begins: some mistakes show in few schedules only.
+    // The third column is the first seed to try, because few schedules expose some of the bugs.
     for (plant, kind, from, caught_by) in [
         (OwnBound, Kind::Hot, 0, &["late"][..]),
         (FairOnly, Kind::Hot, 195, &["late"]),

@@ -1,4 +1,4 @@
-//! One office over a log in memory: what it promises about stamps, and in which order it looks ids up.
+//! Tests of one leader epoch on an in-memory log: watermark guarantees, deduplication order and tick entries.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 use super::{
     sim::{Plant, birth::born},
@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use std::collections::HashMap;
 
 impl<W> Office<W> {
-    /// What the planted mistakes leave behind a look.
+    /// Runs after each poll, to complete the injected bugs `DecodeGap` and `LanesFirst`.
     pub(super) fn after_looking(&mut self, at: Stamp) {
         self.seen = at;
         for (arrived, command, ticket) in std::mem::take(&mut self.decoding) {
@@ -23,14 +23,14 @@ const WALL: Wall = Wall {
     error_ms: 1,
 };
 
-/// An office, its shard, and entries on their way.
+/// The test fixture: a leader, its shard, and the entries in flight.
 struct Desk {
     office: Office<usize>,
     shard: Shard,
     auctions: Vec<AuctionId>,
     flying: VecDeque<Entry>,
     mono: u64,
-    /// Below this nothing may arrive any more, by auction.
+    /// Each auction's watermark. No later command may have a lower timestamp.
     promised: HashMap<AuctionId, Stamp>,
     told: Vec<(usize, Reply)>,
 }
@@ -62,7 +62,7 @@ impl Desk {
         }
     }
 
-    /// A desk after its grace, with all auctions live.
+    /// A fixture past its grace period, with all auctions live.
     fn open(plant: Option<Plant>, window: usize) -> Desk {
         let mut desk = Desk::new(plant, window);
         for ms in [0, 150, 5, 5] {
@@ -88,13 +88,13 @@ impl Desk {
         }
     }
 
-    /// What is said at once; `None`: it waits.
+    /// Submits a command. Returns its immediate reply, or `None` if it is pending.
     fn say(&mut self, command: Command, waiter: usize) -> Option<Reply> {
         let now = self.office.submit(self.mono, &self.shard, command, waiter);
         now.map(|(_, reply)| reply)
     }
 
-    /// Packs what may go, and checks each entry against all promises before it.
+    /// Builds all ready entries, and checks each against the earlier watermarks.
     fn look(&mut self) -> Result<(), String> {
         while let Some(packed) = self.office.next_entry(self.mono, WALL, &self.shard) {
             let entry = packed.entry;
@@ -119,7 +119,7 @@ impl Desk {
         Ok(())
     }
 
-    /// The oldest entry comes back through the log.
+    /// Commits and applies the oldest entry in flight.
     fn land(&mut self) -> bool {
         let Some(entry) = self.flying.pop_front() else {
             return false;
@@ -135,7 +135,7 @@ impl Desk {
 enum Do {
     /// Time passes.
     Wait(u64),
-    /// A bid comes.
+    /// A bid arrives for this auction.
     Bid(usize),
     Look,
     Land,
@@ -151,7 +151,7 @@ fn doings() -> impl Strategy<Value = Vec<Do>> {
     proptest::collection::vec(one, 1..300)
 }
 
-/// Runs what happens and tells the first broken promise.
+/// Runs the steps and returns the first violated invariant.
 fn run(doings: &[Do], plant: Option<Plant>) -> Result<(), String> {
     let mut desk = Desk::open(plant, 6);
     for (k, doing) in doings.iter().enumerate() {
@@ -180,8 +180,8 @@ fn run(doings: &[Do], plant: Option<Plant>) -> Result<(), String> {
 }
 
 proptest! {
-    /// An entry's watermarks promise what will not come any more: nothing that comes later breaks one, whatever waits in
-    /// which lane. So door, stamp and place are one step, and the clock is read before the lanes are looked at.
+    /// No command has a timestamp below an earlier entry's watermark, whatever the backlog. This requires atomic
+    /// timestamping and queueing, and reading the clock before scanning the queues.
     #[test]
     fn no_promise_is_broken_by_what_comes_later(doings in doings()) {
         prop_assert_eq!(run(&doings, None), Ok(()));
@@ -201,7 +201,7 @@ fn a_gap_before_the_place_or_lanes_seen_first_break_a_promise() {
     }
 }
 
-/// Applied table, pending map, early refusal, door: each answers for what comes after it, too.
+/// The order of precedence is idempotency table, pending map, early refusal, admission control.
 #[test]
 fn ids_are_looked_up_in_order() {
     let refused = |reply: Option<Reply>| match reply {
@@ -209,11 +209,11 @@ fn ids_are_looked_up_in_order() {
         other => panic!("{other:?}"),
     };
     let mut desk = Desk::open(None, 6);
-    // Applied: the first verdict again, though by now that amount is low.
+    // An applied command gets its original verdict, although its amount is too low by now.
     assert_eq!(desk.say(desk.bid(0, "ann", "one", 5_000), 1), None);
     desk.look().unwrap();
     while desk.land() {}
-    // Pending: joined, though that amount would be refused early once another is applied, and though the door is shut.
+    // A retry joins a pending command, even while admission is paused or its amount would be refused early.
     assert_eq!(desk.say(desk.bid(0, "bob", "two", 6_000), 2), None);
     desk.office.shut(desk.mono, 1_000);
     for (name, command, answer) in [
@@ -262,7 +262,7 @@ fn ids_are_looked_up_in_order() {
     assert!(told(1) && told(2) && told(3) && told(7), "{:?}", desk.told);
 }
 
-/// Gaps between entries of an idle office whose commits take `trip` ms, once it knows that.
+/// Intervals between an idle leader's entries at commit latency `trip` ms, after the latency estimate has converged.
 fn gaps(trip: u64) -> Vec<u64> {
     let mut desk = Desk::open(None, 6);
     let (mut sent, mut gaps, mut last) = (VecDeque::new(), Vec::new(), None);
@@ -281,12 +281,12 @@ fn gaps(trip: u64) -> Vec<u64> {
         }
     }
     assert!(gaps.len() > 16, "{gaps:?}");
-    // A smoothed round trip is learnt in some beats, and the last auction's close comes when it is due.
+    // Skip the warm-up of the estimate, and the last close, which is proposed when due instead of on a tick.
     gaps.truncate(gaps.len() - 4);
     gaps.split_off(gaps.len() / 2)
 }
 
-/// A beat each 100 ms; each 50 where commits take over 60 ms, so that the reading seldom meets `hold_ms`.
+/// Tick entries come every 100 ms, or every 50 if commits take over 60 ms, so that the clock rarely reaches `hold_ms`.
 #[test]
 fn slow_commits_make_beats_closer() {
     for (trip, expected) in [(5, 100), (55, 100), (70, 50), (120, 50)] {
@@ -298,7 +298,7 @@ fn slow_commits_make_beats_closer() {
     }
 }
 
-/// The window is full of commands that don't come back: beats go out all the same, with nothing in them.
+/// Empty tick entries are still proposed while uncommitted commands fill the window.
 #[test]
 fn a_beat_finds_room_in_a_full_window() {
     let mut desk = Desk::open(None, 6);

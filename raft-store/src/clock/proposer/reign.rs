@@ -1,12 +1,13 @@
-//! A reign: from the marker that opens an office to the answers that its end owes.
+//! The leader's event loop for one epoch: commits a no-op marker, proposes batches, and fails pending commands when the
+//! epoch ends.
 //!
 //! ```text
-//!   not leading --leadership--> marker --applied--> look, propose, settle, look ... --+--> another leads: not leading
-//!                                  ^                                                  |
-//!                                  '------------------- next turn -- a proposal failed'
+//!   not leading --elected--> marker --applied--> poll, propose, settle, poll ... --+--> deposed: not leading
+//!                              ^                                                   |
+//!                              '------------------ next epoch -- a proposal failed-'
 //! ```
 //!
-//! Proposals are made by this task only, one after the other, and their results are taken in the same order.
+//! Only this task proposes timestamped entries, and it handles their results in proposal order.
 
 use super::{Shared, Waiter, not_leader};
 use crate::{
@@ -26,21 +27,21 @@ use tokio::{sync::watch, time::Instant};
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
-/// Between a failed proposal and the next turn.
+/// Backoff between a failed proposal and the next epoch.
 const NEXT_TURN_AFTER: Duration = Duration::from_millis(20);
 
-/// Why an office ended.
+/// Why a leader epoch ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum End {
-    /// The process stops.
+    /// The proposer is shutting down.
     Stop,
-    /// Another replica leads, or none that is known.
+    /// This replica lost leadership.
     Deposed,
-    /// A proposal was rejected, void, or its outcome is unknown.
+    /// A proposal was rejected or voided, or its outcome is unknown.
     Failed,
 }
 
-/// The proposer's task: waits for leadership, reigns, and waits again.
+/// The proposer's task: runs leader epochs whenever this replica is elected.
 pub(super) async fn run(shared: Arc<Shared>) {
     let mut leadership = shared.log.leadership();
     let mut last = auction::Office::default();
@@ -86,19 +87,18 @@ pub(super) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// What a queue that nobody emptied would do: an entry of an office that is over comes into the log behind the marker of
-/// the next.
+/// Injected bug: proposes an entry of the previous epoch after the new epoch's marker, as a stale queue would.
 #[cfg(feature = "sim")]
 fn return_entry(shared: &Shared, term: u64, entry: Option<Entry>) {
     if let Some(entry) = entry
         && crate::sim::planted(crate::sim::Plant::EntriesReturn)
     {
-        // Whatever becomes of it: nobody waits for it.
+        // The result is not needed.
         drop(tokio::spawn(shared.log.propose(term, Payload::entry(entry))));
     }
 }
 
-/// The office after `last` in `term`. `applied`: a replica that restarted within its term goes on after what it finds.
+/// The epoch that follows `last` in `term`. It also follows `applied`, in case the replica restarted within the term.
 fn next_turn(last: auction::Office, term: u64, applied: auction::Office) -> auction::Office {
     let after = |office: auction::Office| {
         if office.term == term {
@@ -115,12 +115,12 @@ fn next_turn(last: auction::Office, term: u64, applied: auction::Office) -> auct
 
 /// Waits until this replica no longer leads in `term`.
 async fn deposed(leadership: &mut watch::Receiver<Leadership>, term: u64) {
-    // An error means that the group is gone: no leadership either.
+    // An error means that the group has stopped, which also ends its leadership.
     let _ = leadership.wait_for(|now| !now.elected || now.term != term).await;
 }
 
-/// Proposes the marker of an office and takes the office once the marker is applied: all that earlier leaders committed is by
-/// then, so nobody waits for that first.
+/// Proposes an epoch's marker and starts the epoch once it is applied. All entries of earlier leaders are applied by
+/// then, so no separate barrier is needed.
 async fn open(
     shared: &Shared,
     leadership: &mut watch::Receiver<Leadership>,
@@ -166,20 +166,20 @@ async fn open(
 
 type Outcome = Result<Arc<Applied>, ProposeError>;
 
-/// An entry that came back (or did not).
+/// A completed proposal.
 struct Landed {
     n: u64,
     sent: Instant,
     result: Outcome,
 }
 
-/// One office, from the taking to its end.
+/// The event loop of one leader epoch.
 struct Reign<'a> {
     shared: &'a Shared,
     term: u64,
     flights: FuturesOrdered<BoxFuture<'static, Landed>>,
     metrics: metrics::OfOffice,
-    /// Replies on their way out of the lock.
+    /// Replies to send after releasing the lock.
     out: Vec<(Waiter, Reply)>,
     /// The entry that was proposed last, for `Plant::EntriesReturn`.
     #[cfg(feature = "sim")]
@@ -212,7 +212,7 @@ impl<'a> Reign<'a> {
                         break End::Failed;
                     }
                 }
-                // Those who are at the door now go with the first: one entry, not many.
+                // Yield, so that concurrent submissions share one entry.
                 () = self.shared.work.notified() => tokio::task::yield_now().await,
                 () = sleep_until(next) => {}
             }
@@ -221,7 +221,7 @@ impl<'a> Reign<'a> {
         end
     }
 
-    /// One look: packs what may go and proposes it. Returns when to look next.
+    /// One tick: builds and proposes all ready batches. Returns the time of the next tick.
     fn look(&mut self) -> Option<Instant> {
         let Self { shared, .. } = *self;
         let wall = (shared.wall)();
@@ -273,7 +273,7 @@ impl<'a> Reign<'a> {
         self.flights.push_back(flight.boxed());
     }
 
-    /// Settles what came back, and all that is ready behind it.
+    /// Handles a completed proposal, and any later ones that have also completed.
     fn land(&mut self, landed: Landed) -> Goes {
         let mut goes = self.settle(landed);
         while goes == Goes::On {
@@ -342,7 +342,7 @@ impl<'a> Reign<'a> {
 
     fn answer(&mut self) {
         for (waiter, reply) in self.out.drain(..) {
-            // A sender that left doesn't mind.
+            // The sender may have stopped waiting.
             let _ = waiter.reply.send(reply);
         }
     }
@@ -387,7 +387,7 @@ async fn sleep_until(when: Option<Instant>) {
     }
 }
 
-/// The traces of an entry's sampled commands: their contexts go into the log, their spans last until it is applied.
+/// Traces of an entry's sampled commands. The contexts go into the log, and the spans last until the entry is applied.
 #[derive(Default)]
 struct Traces {
     contexts: Vec<(u32, TraceContext)>,

@@ -1,4 +1,4 @@
-//! Who is lost, and when: stories of pulses and looks.
+//! Failure detector tests: sequences of heartbeats and ticks, and the resulting liveness.
 
 use super::*;
 
@@ -17,7 +17,7 @@ fn lives() -> Lives {
     Lives::new(50, 300, 1_000)
 }
 
-/// What happens, when; and what is known of the peer then.
+/// An event in a scenario: a heartbeat with its incarnation, or a tick.
 enum Step {
     Pulse(u64),
     Look,
@@ -141,7 +141,7 @@ fn resting(next: u64) -> Said {
 
 #[test]
 fn who_rests_is_waited_for_as_long_as_it_said() {
-    // (peer's pause, ours, looks, found lost at)
+    // (name, peer's announced interval, local sleep, ticks, detection time)
     for (name, next, paused, looks, lost) in [
         ("at the usual pace", 0, 0, vec![1_100, 1_250, 1_299, 1_300], 1_300),
         ("one that rests", 500, 0, (1_100..=2_500).step_by(100).collect(), 2_500),
@@ -168,7 +168,7 @@ fn who_rests_is_waited_for_as_long_as_it_said() {
     }
 }
 
-/// Somebody wakes: the usual silence holds for all from then on, whatever they said before.
+/// Once a node wakes, it applies the normal timeout to all peers, whatever interval they announced.
 #[test]
 fn who_is_awake_waits_for_nobody_longer_than_usual() {
     const B: NodeId = NodeId(2);

@@ -1,11 +1,11 @@
-//! How a schedule begins: dice, and a shard with auctions to come.
+//! Setup for a simulation run: the seeded RNG, and a shard with scheduled auctions.
 
 use super::{
     Action, Actor, Applied, AuctionId, Command, Currency, Definition, Entry, Limits, Reserve, Rights, Rush, Shard,
     SoftClose, Stamp, Stamped, Terms, TimeRule, id,
 };
 
-/// A random number generator that will give the same schedules next year.
+/// `SplitMix64`, defined here so that a seed's schedule never changes with a library version.
 pub(super) struct Dice(pub(super) u64);
 
 impl Dice {
@@ -31,7 +31,7 @@ impl Dice {
     }
 }
 
-/// A shard with its auctions scheduled, by an office before all others. `together`: they all end at once.
+/// A shard whose auctions were scheduled in an initial epoch. With `together`, they all end at the same time.
 pub(in crate::clock::office) fn born(count: usize, seed: u64, together: bool) -> (Shard, Vec<AuctionId>) {
     let mut dice = Dice(seed ^ 0xA0C7);
     let limits = Limits {
@@ -91,7 +91,7 @@ pub(in crate::clock::office) fn born(count: usize, seed: u64, together: bool) ->
     (shard, auctions)
 }
 
-/// Short terms of every kind; `together`: the same fixed time for all.
+/// Random short auction terms. With `together`, all auctions get the same fixed duration.
 fn terms(dice: &mut Dice, together: bool) -> Terms {
     let rush = Rush {
         cut_ppm_max: 900_000,
@@ -107,7 +107,7 @@ fn terms(dice: &mut Dice, together: bool) -> Terms {
     let mode = if together { 0 } else { dice.range(0, 4) };
     let duration_ms = match mode {
         _ if together => 2_500,
-        // A cut needs time above its floor.
+        // A rush cut needs a duration above its floor.
         1 | 3 => dice.range(3_200, 5_000),
         _ => dice.range(1_000, 3_500),
     };

@@ -1,4 +1,4 @@
-//! The promises, checked after (and some during) a schedule. Names are those of the reference model.
+//! The simulation's invariant checks, which run during and after a schedule. They are named as in the reference model.
 
 use super::{
     Applied, AuctionId, Command, Dice, Entry, EventKind, Kind, Known, LATENCY, Shard, Stamp, World, body_hash, born,
@@ -12,8 +12,8 @@ use std::{
 };
 
 impl World {
-    /// Was a bid refused as late although its judge, or the office before within the grace, had it in time? Asked of
-    /// node `i`, which just said `closed`.
+    /// Call when node `i` refuses a command as `closed`. That is a violation if this epoch timestamped the bid in time,
+    /// or the previous one did and this one is still in its grace period.
     pub(super) fn check_told_late(&mut self, i: usize, command: &Command) {
         let bids = matches!(
             command.action,
@@ -56,7 +56,7 @@ impl World {
         }
     }
 
-    /// What the outage before this office ate, and gave back.
+    /// Checks the bounds on bidding time that the outage before this epoch consumed and gave back.
     pub(super) fn check_outage(&mut self, before: Option<usize>, base: Stamp) {
         let Some(outage) = self.outages.iter().rev().find(|outage| Some(outage.office) == before) else {
             return;
@@ -74,7 +74,7 @@ impl World {
 
     pub(super) fn check(mut self) -> Vec<(&'static str, String)> {
         for i in 0..3 {
-            // What a replica that doesn't lead any more applies is told to nobody.
+            // Drop the leader state, so that catching up sends no replies.
             self.nodes[i].office = None;
             self.advance(i);
         }
@@ -160,7 +160,7 @@ impl World {
         }
     }
 
-    /// Declared holds of an auction against real minus stamp time over its life.
+    /// Checks that each auction's logged stalls match real time minus shard time over its lifetime.
     fn check_declared(&mut self, shard: &Shard, clock: &[(u64, u64)]) {
         let options = self.options.clock;
         for auction in &self.auctions.clone() {
@@ -191,7 +191,7 @@ impl World {
         }
     }
 
-    /// The shard's clock after the fact: (real, stamp), each office cut where the next one's base lies.
+    /// The effective shard clock as (real time, shard time), with each epoch truncated at the next one's base.
     fn effective(&self) -> Vec<(u64, u64)> {
         let mut clock = Vec::new();
         for (k, office) in self.offices.iter().enumerate() {
@@ -209,7 +209,7 @@ impl World {
         clock
     }
 
-    /// The same committed commands in other entries: other cuts, other interleaving, other beats; the same history.
+    /// Checks that the committed commands give the same history with other batching, interleaving and tick entries.
     fn check_repack(&mut self, shard: &Shard) {
         for round in 0..2 {
             let other = self.repacked(shard.top(), &mut Dice(self.seed * 7 + round));
@@ -271,7 +271,7 @@ impl World {
     }
 }
 
-/// An auction's events without wall time, which their entries declare.
+/// An auction's events without their wall times, which depend on the entries that carried them.
 fn untimed(shard: &Shard, auction: &AuctionId) -> Vec<Event> {
     let events = shard.events(auction, 0, usize::MAX).unwrap_or_default();
     let untimed = |event: &Arc<Event>| Event {
@@ -281,7 +281,7 @@ fn untimed(shard: &Shard, auction: &AuctionId) -> Vec<Event> {
     events.iter().map(untimed).collect()
 }
 
-/// Some of the commands that arrived by `at`, in lane order, lanes mixed.
+/// Takes a random subset of the commands that arrived by `at`, interleaving auctions but keeping each one's order.
 fn draw(lanes: &mut BTreeMap<AuctionId, VecDeque<Stamped>>, at: Stamp, dice: &mut Dice) -> Vec<Stamped> {
     let due = |lane: &VecDeque<Stamped>| lane.front().is_some_and(|stamped| stamped.arrived <= at);
     let mut ready: Vec<AuctionId> = lanes
@@ -302,7 +302,7 @@ fn draw(lanes: &mut BTreeMap<AuctionId, VecDeque<Stamped>>, at: Stamp, dice: &mu
     taken
 }
 
-/// The real time at which the clock first reached the stamp.
+/// The real time at which the clock first reached `stamp`.
 fn when(clock: &[(u64, u64)], stamp: u64) -> Option<u64> {
     let i = clock.partition_point(|(_, now)| *now < stamp);
     let (t, now) = *clock.get(i)?;

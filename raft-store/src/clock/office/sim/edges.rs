@@ -1,17 +1,17 @@
-//! Edges and the clients behind them: they send, lose patience, and send again with the same id until told a verdict.
+//! Simulated edges and clients. They retry each command with the same id until they get a verdict.
 
 use super::{
     Action, Actor, Command, Given, Kind, Node, Plant, Reason, Reply, Rights, Waiter, What, World, body_hash, id,
 };
 use crate::clock::pending::key_of;
 
-/// An edge's wait for an answer, ms.
+/// An edge's request timeout, in milliseconds.
 const RESEND: u64 = 60;
 
-/// Clients from this number on are a crowd: each bids once, high.
+/// Clients numbered from here belong to bursts. Each places one high bid.
 const HOT: u64 = 10_000;
 
-/// One command on its way to a verdict.
+/// A command that is retried until it has a verdict.
 pub(super) struct Request {
     command: Command,
     told: bool,
@@ -40,7 +40,7 @@ impl World {
             );
         }
         for _ in 0..4 {
-            // And again just before an end, whenever that is.
+            // Add bursts just before a close.
             let t = self.dice.range(1_000, 4_000);
             self.at(
                 t,
@@ -53,7 +53,7 @@ impl World {
         }
     }
 
-    /// Ever higher bids of many people within `ms`.
+    /// Schedules rising bids from many clients within `ms`.
     pub(super) fn burst(&mut self, auction: usize, bids: u64, ms: u64) {
         self.bursts += 1;
         for k in 0..bids {
@@ -107,7 +107,7 @@ impl World {
         self.copies(command);
     }
 
-    /// The command, perhaps again by another edge, perhaps with another body under the same id.
+    /// Sends the command, sometimes with a duplicate from another edge, or with another body under the same id.
     fn copies(&mut self, command: Command) {
         let mut copies = vec![(0, command.clone())];
         if self.dice.chance(20) {

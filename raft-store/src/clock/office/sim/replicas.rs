@@ -1,4 +1,4 @@
-//! What a replica's proposer and its log do: look, propose, commit, apply, settle, take office and lose it.
+//! The simulated proposer and Raft log: polling, proposing, committing, applying and leader changes.
 
 use super::{
     Action, Applied, Entry, EventKind, Fate, Goes, LATENCY, LEARN, Landed, Node, Office, Outage, Packed, Past, Plant,
@@ -54,7 +54,7 @@ impl World {
         }
     }
 
-    /// Writes down the reading of a node's office, and checks its steps.
+    /// Records a leader's clock reading, and checks that the clock neither went back nor ran fast.
     pub(super) fn sample(&mut self, i: usize) {
         let Some(office) = &self.nodes[i].office else { return };
         let (t, now) = (self.t, office.clock.last_reading().0);
@@ -127,7 +127,7 @@ impl World {
         }
     }
 
-    /// The same replica opens the next office of its term.
+    /// Starts the same replica's next epoch within its term.
     pub(super) fn take_again(&mut self, i: usize, office_no: usize) {
         let past = &self.offices[office_no];
         if past.id.term != self.term || self.leader != i {
@@ -203,7 +203,7 @@ impl World {
     pub(super) fn propose(&mut self, node: usize, office: usize, packed: Packed) {
         let entry = Arc::new(packed.entry);
         if entry.office.term != self.term {
-            return; // a leader of the past: never commits, and it learns so later
+            return; // A deposed leader: this never commits, and it finds out later.
         }
         if let Some(fate) = self.reject_next.take() {
             let (ms, n) = (self.dice.range(1, 40), entry.n);
@@ -291,7 +291,7 @@ impl World {
         }
     }
 
-    /// Node `i` leads the next term; of what was in flight and had been sent, a prefix survives.
+    /// Elects node `i` in the next term. A random prefix of the in-flight entries that were sent survives.
     pub(super) fn elect(&mut self, i: usize) {
         let sent = self.queue.iter().take_while(|next| next.sent).count() as u64;
         let keep = self.dice.range(0, sent + 1) as usize;

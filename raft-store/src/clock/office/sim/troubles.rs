@@ -1,9 +1,9 @@
-//! What goes wrong, and what that must not cost.
+//! Fault injection for the simulation, with checks on the bidding time that each fault may consume.
 
 use super::{AuctionId, Kind, Landed, Node, Outage, Stamp, Trouble, What, World};
 
 impl World {
-    /// The same trouble, just before a deadline and amid a burst of bids.
+    /// Injects a fault just before a deadline, during a burst of bids.
     pub(super) fn aim(&mut self, trouble: Trouble, ms: u64, tries: u32) {
         let node = &self.nodes[self.leader];
         let reading = node
@@ -31,7 +31,7 @@ impl World {
                 let bids = self.dice.range(0, 40);
                 self.burst(near, bids, 40);
             }
-            // Where it isn't the log's fault: every auction is hot when this one is about to close.
+            // In a schedule without faults, make every auction hot just before this one closes.
             Some(_) => (0..self.auctions.len()).for_each(|auction| {
                 let bids = self.dice.range(20, 120);
                 self.burst(auction, bids, 80);
@@ -101,7 +101,7 @@ impl World {
         );
     }
 
-    /// A socket's look at a node's clock.
+    /// Reads a node's clock as admission does.
     pub(super) fn read(&mut self, i: usize) -> Stamp {
         let mono = self.mono(i);
         let Node {
