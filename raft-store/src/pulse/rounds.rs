@@ -543,6 +543,8 @@ mod tests {
             dir: dir.to_path_buf(),
             shards: 1,
             founders: (1..=3).map(founder).collect(),
+            // Already admitted, since a bootstrap would wait for the peers.
+            joined: Some(placement::ReplicaId(1)),
             raft: RaftOptions {
                 heartbeat: Duration::from_secs(3_600),
                 ..RaftOptions::default()
