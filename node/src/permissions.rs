@@ -78,7 +78,7 @@ pub(crate) fn restrict_backups(url: &str) -> io::Result<()> {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
         let is_shard = name.strip_prefix("shard-").is_some_and(|id| id.parse::<u32>().is_ok());
-        if is_shard && entry.file_type()?.is_dir() {
+        if (is_shard || name == "cluster") && entry.file_type()?.is_dir() {
             restrict_tree(&entry.path())?;
         }
     }
