@@ -123,7 +123,7 @@ fn known(what: &'static str, found: u32, known: u32) -> Result<u32, BadWire> {
 
 /// Checks that this build supports a rules version.
 fn rules(found: u32) -> Result<u32, BadWire> {
-    known("what the rules", found, auction::RULES_VERSION)
+    known("the rule set", found, auction::RULES_VERSION)
 }
 
 fn need<T>(value: Option<T>, field: &'static str) -> Result<T, BadWire> {

@@ -237,7 +237,7 @@ fn describe_cold() {
         "Settled auctions of this node's replicas that lie on disk instead of in memory"
     );
     describe_gauge!(LOG_MEMORY, Unit::Bytes, "Estimated memory of all Raft logs");
-    describe_gauge!(COLD_BYTES, Unit::Bytes, "Bytes of their records");
+    describe_gauge!(COLD_BYTES, Unit::Bytes, "Size of the records of cold auctions");
     describe_counter!(PAGED_OUT, Unit::Count, "Settled auctions that left memory");
     describe_counter!(COLD_READS, Unit::Count, "Reads of auctions that aren't in memory");
     describe_counter!(

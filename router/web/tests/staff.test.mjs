@@ -8,7 +8,7 @@ import * as b from './lib/browser.mjs';
 import * as act from './lib/people.mjs';
 import { signInAs, stageWithProvider } from './lib/oidc.mjs';
 
-/** The account number of whom the provider knows by `name` (router/src/signin.rs: `Proven::id`). */
+/** The account number of whom the provider knows by `name` (router/src/auth/login/mod.rs: `VerifiedIdentity::id`). */
 function accountOf(issuer, name) {
   const length = Buffer.alloc(8);
   length.writeBigUInt64LE(BigInt(Buffer.byteLength(issuer)));

@@ -414,7 +414,6 @@ impl World {
         self.t + 1_000_003 * (node as u64 + 1)
     }
 
-
     fn run(mut self) -> Self {
         self.elect(0);
         if self.kind == Kind::Faults {
