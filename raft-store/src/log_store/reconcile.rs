@@ -3,7 +3,7 @@
 //! The snapshot is a separate file, so a crash can leave it ahead of the WAL. It holds only committed entries, so it takes
 //! precedence. As in Raft's `InstallSnapshot` (paper, figure 13), a log that lacks the snapshot's last entry is discarded.
 
-use super::{LogStore, disk};
+use super::{LogStore, Unwritten, disk, skips};
 use crate::{
     types::{LogId, Vote},
     wal::Kind,
@@ -35,7 +35,8 @@ impl LogStore {
             // Term 0 is the bootstrap entry, which no leader wrote.
             let leader = memory.last_log_id().map(|id| id.leader_id);
             let unknown = leader.filter(|id| id.term > 0 && memory.vote.is_none_or(|vote| vote.leader_id < *id));
-            if let Some(leader_id) = unknown {
+            // This repair would hide the mutant that persists no votes, so that mutant disables it too.
+            if let Some(leader_id) = unknown.filter(|_| !skips(Unwritten::Vote)) {
                 let vote = Vote {
                     leader_id,
                     committed: true,
